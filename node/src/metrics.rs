@@ -332,7 +332,7 @@ impl NodeMetrics {
             let count = ConstCounter::new(self.0.index_sync.counters.get(*how));
             count.encode(family.encode_family(&[("how", how.as_str())])?)
         })?;
-        let pending = self.0.catalog.item_index().map_or(0, |index| index.unmerged_len());
+        let pending = self.0.catalog.vector_index().map_or(0, |index| index.unmerged_len());
         let help = "Vectors that wait for the next generation";
         let metric = encoder.encode_descriptor("index_pending", help, None, MetricType::Gauge)?;
         ConstGauge::new(i64::try_from(pending).unwrap_or(i64::MAX)).encode(metric)

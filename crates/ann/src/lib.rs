@@ -28,6 +28,7 @@ mod options;
 mod quantized;
 mod space;
 
+pub use bailiwick_core::ranking::ItemIndex;
 pub use columns::attributes::{
     Attributes, COLUMN_BYTES_MAX, COLUMNS_MAX, ColumnKind, KEYWORD_BYTES_MAX, KEYWORDS_MAX,
     NUMBER_MIN,

@@ -1,10 +1,12 @@
 //! Vector spaces: the model, the dimensions and the metric of comparable vectors.
 
+use bailiwick_core::ranking::ItemIndex;
+
 use crate::error::AnnError;
 use crate::quantized::dispatch;
 
-/// The dense number that the caller gives an item.
-pub type RowId = u32;
+/// The dense number that the caller gives an item: the row of its vector. This is another name for [`ItemIndex`].
+pub type RowId = ItemIndex;
 
 /// The greatest number of dimensions of a space.
 pub const DIMENSIONS_MAX: usize = bailiwick_core::limits::VECTOR_DIMENSIONS_MAX;

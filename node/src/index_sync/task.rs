@@ -38,7 +38,7 @@ pub async fn maintain_index(index_sync: Arc<IndexSync>, tasks: TaskSupervisor) {
     ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
     loop {
         ticks.tick().await;
-        let Some(index) = index_sync.catalog.item_index() else { continue };
+        let Some(index) = index_sync.catalog.vector_index() else { continue };
         // A merge that panicked would panic again.
         if let Err(MergeAborted) = index_sync.sync_once(&index, &mut state, &tasks).await {
             return;

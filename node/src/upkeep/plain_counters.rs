@@ -20,7 +20,7 @@ impl Upkeep {
         }
         let is_sensitive = |item: &ItemId| {
             let catalog = self.parts.catalog.view();
-            catalog.find_row(item).is_some_and(|row| catalog.is_sensitive(row))
+            catalog.find_index(item).is_some_and(|row| catalog.is_sensitive(row))
         };
         let mut after = Vec::new();
         loop {

@@ -56,7 +56,7 @@ fn best(query: &[f32], known: &Vectors, k: usize) -> Vec<f32> {
 /// Checks that each item is found by its own vector, and that each result has its exact score.
 fn finds_right(world: &TestCluster, node: &str, known: &Vectors) {
     let view = world.components(node).catalog.view();
-    let index = view.item_index().unwrap();
+    let index = view.vector_index().unwrap();
     assert_eq!(index.len(), known.len(), "{node}");
     let mut missed = 0;
     for (id, vector) in known.iter().step_by(37) {
@@ -93,7 +93,7 @@ fn did(world: &TestCluster, node: &str) -> [u64; 4] {
 async fn until_merged(world: &TestCluster, node: &str, known: &Vectors) {
     let state = world.components(node);
     until("the index is merged", || {
-        let index = state.catalog.item_index();
+        let index = state.catalog.vector_index();
         // A new index is counted shortly after it is swapped in.
         let counted = did(world, node)[..3].iter().any(|count| *count > 0);
         counted && index.is_some_and(|index| index.len() == known.len() && !index.needs_merge())

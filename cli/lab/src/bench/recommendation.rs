@@ -117,7 +117,7 @@ pub fn run(
         .collect();
     let catalog = ItemCatalog::standalone(Some(vectors.space()), items);
     // INVARIANT: the catalog was created for the space of these vectors, so it has an index.
-    let index = catalog.item_index().unwrap_or_else(|| unreachable!("the space is open"));
+    let index = catalog.vector_index().unwrap_or_else(|| unreachable!("the space is open"));
     say("building the index");
     index.merge()?;
     tune_index(&index)?;
@@ -464,7 +464,7 @@ mod tests {
             .map(|(number, vector)| build_synthetic_item(number, vector))
             .collect();
         let catalog = ItemCatalog::standalone(Some(vectors.space()), items);
-        let index = catalog.item_index().unwrap();
+        let index = catalog.vector_index().unwrap();
         let user = SyntheticUser::generate(0, 8, &vectors, &index).unwrap();
         let request = SlateRequest::new();
         assert_eq!(request.decision.variant.to_string(), "profile_std");

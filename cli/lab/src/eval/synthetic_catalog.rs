@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use bailiwick_core::ids::{ItemId, UnixMillis};
-use bailiwick_core::ranking::{CategoryDistribution, ItemLookup, ItemMetadata, RowId};
+use bailiwick_core::ranking::{CategoryDistribution, ItemIndex, ItemLookup, ItemMetadata};
 use bailiwick_learning::EmbeddingModel;
 
 use crate::eval::report::metrics::mean;
@@ -31,15 +31,15 @@ pub(super) struct SyntheticCatalog<'a> {
 }
 
 impl ItemLookup for SyntheticCatalog<'_> {
-    fn metadata(&self, row: RowId) -> Option<&ItemMetadata> {
+    fn metadata(&self, row: ItemIndex) -> Option<&ItemMetadata> {
         self.item_metadata.get(row as usize)?.as_ref()
     }
 
-    fn count_creator_rows(&self, creator: &str) -> usize {
+    fn count_creator_items(&self, creator: &str) -> usize {
         self.rows_by_creator.get(creator).copied().unwrap_or_default()
     }
 
-    fn vector(&self, row: RowId) -> Option<&[f32]> {
+    fn vector(&self, row: ItemIndex) -> Option<&[f32]> {
         self.model.embedding(row)
     }
 }
@@ -56,18 +56,18 @@ impl<'a> SyntheticCatalog<'a> {
     }
 
     /// Returns the mean number of items that a slate's creators have in the catalog.
-    pub(super) fn mean_creator_size(&self, rows: &[RowId]) -> f64 {
+    pub(super) fn mean_creator_size(&self, rows: &[ItemIndex]) -> f64 {
         let creators = rows.iter().filter_map(|row| self.metadata(*row)?.creator.as_deref());
-        mean(creators.map(|creator| self.count_creator_rows(creator) as f64))
+        mean(creators.map(|creator| self.count_creator_items(creator) as f64))
     }
 
-    pub(super) fn local_share(&self, rows: &[RowId]) -> f64 {
+    pub(super) fn local_share(&self, rows: &[ItemIndex]) -> f64 {
         mean(rows.iter().map(|row| f64::from(u8::from(is_local(*row as usize)))))
     }
 
     /// Returns the category distribution of a history.
     pub(super) fn category_distribution(&self, taken: &[u32]) -> CategoryDistribution {
-        CategoryDistribution::from_rows(self, taken.iter().map(|row| (*row, 1.0)))
+        CategoryDistribution::from_items(self, taken.iter().map(|row| (*row, 1.0)))
     }
 
     /// Returns the time from which ages count. The last item is new at this time, and the first one is the oldest.
@@ -76,17 +76,17 @@ impl<'a> SyntheticCatalog<'a> {
     }
 
     /// Returns the share of a slate's items by its most frequent creator.
-    pub(super) fn creator_share(&self, rows: &[RowId]) -> f64 {
+    pub(super) fn creator_share(&self, rows: &[ItemIndex]) -> f64 {
         let creator =
-            |row: &RowId| self.metadata(*row).and_then(|metadata| metadata.creator.as_deref());
+            |row: &ItemIndex| self.metadata(*row).and_then(|metadata| metadata.creator.as_deref());
         let items =
-            |row: &RowId| rows.iter().filter(|other| creator(other) == creator(row)).count();
+            |row: &ItemIndex| rows.iter().filter(|other| creator(other) == creator(row)).count();
         let most = rows.iter().filter(|row| creator(row).is_some()).map(items).max();
         most.unwrap_or_default() as f64 / rows.len().max(1) as f64
     }
 
     /// Returns the mean age of a slate's items, relative to the oldest item.
-    pub(super) fn mean_item_age(&self, rows: &[RowId]) -> f64 {
+    pub(super) fn mean_item_age(&self, rows: &[ItemIndex]) -> f64 {
         let items = self.item_metadata.len().max(1) as f64;
         mean(rows.iter().map(|row| 1.0 - f64::from(*row) / items))
     }

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use super::{CandidateFilter, ItemMetadata, RowId, is_in_language_range};
+use super::{CandidateFilter, ItemIndex, ItemMetadata, is_in_language_range};
 
 /// The value of an attribute.
 #[derive(Debug, Clone, PartialEq)]
@@ -159,7 +159,7 @@ impl CandidateFilter for AttributeFilter {
         "wanted"
     }
 
-    fn is_allowed(&self, _: RowId, item: &ItemMetadata) -> bool {
+    fn is_allowed(&self, _: ItemIndex, item: &ItemMetadata) -> bool {
         let sku_count = item.sku_attributes.first().map_or(1, |(_, values)| values.len());
         (0..sku_count)
             .any(|sku| self.conditions.iter().all(|condition| condition.accepts(item, sku)))

@@ -95,14 +95,14 @@ impl BlendPart {
 
     /// Returns whether the part counts as a fit, which an item's currency and scales multiply. Popularity does, since it
     /// outlasts an article. The other parts are about the present already.
-    pub fn is_fit(self) -> bool {
+    pub fn is_relevance(self) -> bool {
         !matches!(self, Self::Rising | Self::New | Self::Sales)
     }
 }
 
 /// A fact about an item that multiplies its fits. A blend has a power for each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum FitScale {
+pub enum RelevanceScale {
     /// The recent sales.
     Sales,
     /// The recent sales per buyer of all times. It is high in an item's season.
@@ -111,8 +111,8 @@ pub enum FitScale {
     Variety,
 }
 
-impl FitScale {
-    /// All scales, in the order of [`FitScales`].
+impl RelevanceScale {
+    /// All scales, in the order of [`RelevanceScales`].
     pub const ALL: [Self; 3] = [Self::Sales, Self::Momentum, Self::Variety];
 
     /// Returns the scale's name in the status of learning.
@@ -125,19 +125,19 @@ impl FitScale {
     }
 }
 
-/// A number for each [`FitScale`]: the logarithms of an item's scales, or a blend's powers.
+/// A number for each [`RelevanceScale`]: the logarithms of an item's scales, or a blend's powers.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
-pub struct FitScales(pub [f32; FitScale::ALL.len()]);
+pub struct RelevanceScales(pub [f32; RelevanceScale::ALL.len()]);
 
-impl FitScales {
+impl RelevanceScales {
     /// Returns the number of a scale.
-    pub fn get(&self, scale: FitScale) -> f32 {
+    pub fn get(&self, scale: RelevanceScale) -> f32 {
         self.0[scale as usize]
     }
 
     /// Replaces the number of a scale.
     #[must_use]
-    pub fn with(mut self, scale: FitScale, value: f32) -> Self {
+    pub fn with(mut self, scale: RelevanceScale, value: f32) -> Self {
         self.0[scale as usize] = value;
         self
     }
@@ -202,7 +202,7 @@ pub struct Blend {
     /// The share of its fit that an item keeps if it is neither new nor taken lately. It is 1 unless items are short-lived.
     pub stale: f32,
     /// The power of each of an item's scales.
-    pub powers: FitScales,
+    pub powers: RelevanceScales,
 }
 
 impl Blend {
@@ -227,19 +227,19 @@ impl Blend {
     /// Returns the factor of an item's fits. `currency` is 1 for an item that is new or taken right now, and 0 for a
     /// stale one.
     #[inline]
-    pub fn fit_factor(&self, currency: f32) -> f32 {
+    pub fn relevance_factor(&self, currency: f32) -> f32 {
         self.stale + (1.0 - self.stale) * currency
     }
 
     /// Returns whether any scale counts.
     #[inline]
     pub fn has_powers(&self) -> bool {
-        self.powers != FitScales::default()
+        self.powers != RelevanceScales::default()
     }
 
     /// Returns the further factor of an item's fits, from the logarithms of its scales.
     #[inline]
-    pub fn scale_factor(&self, logarithms: FitScales) -> f32 {
+    pub fn scale_factor(&self, logarithms: RelevanceScales) -> f32 {
         let terms = self.powers.0.into_iter().zip(logarithms.0).map(|(power, own)| power * own);
         terms.sum::<f32>().exp().min(SCALE_FACTOR_MAX)
     }

@@ -1,6 +1,6 @@
 //! The blends from which a domain starts its search. They hold where it has too few cases.
 
-use super::{Blend, BlendPart, FitScale, FitScales, Occasion};
+use super::{Blend, BlendPart, Occasion, RelevanceScale, RelevanceScales};
 use crate::math::add_scaled;
 
 impl Blend {
@@ -51,12 +51,14 @@ impl Blend {
             Occasion::Again => return Self::for_repeats(),
             Occasion::NextOrder => return Self::prior(Occasion::Profile).with_repeats(),
         };
-        Self { weights, stale: 1.0, powers: FitScales::default() }.normalized()
+        Self { weights, stale: 1.0, powers: RelevanceScales::default() }.normalized()
     }
 
     fn for_repeats() -> Self {
         let weights = BlendPart::list_weights(&[(BlendPart::Repeats, 1.0)]);
-        let powers = FitScales::default().with(FitScale::Sales, 0.15).with(FitScale::Momentum, 0.2);
+        let powers = RelevanceScales::default()
+            .with(RelevanceScale::Sales, 0.15)
+            .with(RelevanceScale::Momentum, 0.2);
         Self { weights, stale: 1.0, powers }
     }
 
@@ -81,7 +83,7 @@ impl Blend {
             (Orders, 0.1),
             (New, 0.03),
         ]);
-        Self { weights, stale: 1.0, powers: FitScales::default() }.normalized()
+        Self { weights, stale: 1.0, powers: RelevanceScales::default() }.normalized()
     }
 
     /// Returns the blend of `together` or `cart` that the counts of orders suggest. Pairs lead, and kinds fill the rest.
@@ -106,8 +108,9 @@ impl Blend {
             (Rising, 0.001),
             (New, 0.001),
         ]);
-        let powers =
-            FitScales::default().with(FitScale::Sales, 0.1).with(FitScale::Variety, 1.0 - likeness);
+        let powers = RelevanceScales::default()
+            .with(RelevanceScale::Sales, 0.1)
+            .with(RelevanceScale::Variety, 1.0 - likeness);
         Self { weights, stale: 1.0, powers }.normalized()
     }
 
@@ -122,8 +125,12 @@ impl Blend {
             (Sales, 0.5),
             (Repeats, 0.03),
         ]);
-        Self { weights, stale: 1.0, powers: FitScales::default().with(FitScale::Sales, 0.35) }
-            .normalized()
+        Self {
+            weights,
+            stale: 1.0,
+            powers: RelevanceScales::default().with(RelevanceScale::Sales, 0.35),
+        }
+        .normalized()
     }
 
     /// Returns the blend for histories that consist of whole orders.
@@ -142,7 +149,7 @@ impl Blend {
             (Rising, 0.005),
             (New, 0.01),
         ]);
-        let powers = FitScales::default().with(FitScale::Momentum, 0.5);
+        let powers = RelevanceScales::default().with(RelevanceScale::Momentum, 0.5);
         Self { weights, stale: 1.0, powers }.normalized()
     }
 

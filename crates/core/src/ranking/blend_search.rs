@@ -4,7 +4,7 @@
 
 use std::ops::Range;
 
-use super::{Blend, BlendPart, FitScale, FitScales};
+use super::{Blend, BlendPart, RelevanceScale, RelevanceScales};
 use crate::math::add_scaled;
 
 const PART_COUNT: usize = BlendPart::ALL.len();
@@ -31,10 +31,10 @@ const HIT_WORTH: f32 = 0.3;
 pub struct PartScores {
     /// The score by each part, in the order of [`BlendPart::ALL`].
     pub scores: [f32; PART_COUNT],
-    /// The item's currency, as in [`Blend::fit_factor`].
+    /// The item's currency, as in [`Blend::relevance_factor`].
     pub currency: f32,
     /// The logarithms of the item's scales, as in [`Blend::scale_factor`].
-    pub scales: FitScales,
+    pub scales: RelevanceScales,
 }
 
 /// One question with its right answers.
@@ -50,7 +50,7 @@ pub struct BlendTrial {
     /// The scores of all candidates, part by part.
     columns: [Vec<f32>; PART_COUNT],
     currencies: Vec<f32>,
-    scales: Vec<FitScales>,
+    scales: Vec<RelevanceScales>,
     cases: Vec<TrialCase>,
 }
 
@@ -117,20 +117,20 @@ impl BlendTrial {
 
     fn score_all(&self, blend: &Blend) -> Vec<f32> {
         let mut scores = vec![0.0; self.currencies.len()];
-        let add_parts = |scores: &mut [f32], is_fit: bool| {
+        let add_parts = |scores: &mut [f32], is_relevance: bool| {
             for (part, column) in BlendPart::ALL.into_iter().zip(&self.columns) {
-                if part.is_fit() == is_fit && blend.weight(part) > 0.0 {
+                if part.is_relevance() == is_relevance && blend.weight(part) > 0.0 {
                     add_scaled(scores, column, blend.weight(part));
                 }
             }
         };
         add_parts(&mut scores, true);
-        for (fit, now) in scores.iter_mut().zip(&self.currencies) {
-            *fit *= blend.fit_factor(*now);
+        for (relevance, now) in scores.iter_mut().zip(&self.currencies) {
+            *relevance *= blend.relevance_factor(*now);
         }
         if blend.has_powers() {
-            for (fit, own) in scores.iter_mut().zip(&self.scales) {
-                *fit *= blend.scale_factor(*own);
+            for (relevance, own) in scores.iter_mut().zip(&self.scales) {
+                *relevance *= blend.scale_factor(*own);
             }
         }
         add_parts(&mut scores, false);
@@ -185,7 +185,7 @@ impl<'a> BlendSearch<'a> {
     }
 
     fn sweep_powers(&mut self) {
-        for scale in FitScale::ALL {
+        for scale in RelevanceScale::ALL {
             if self.trial.scales.iter().all(|own| own.get(scale) == 0.0) {
                 continue;
             }
@@ -240,9 +240,9 @@ fn move_blend(first: &Blend, found: &Blend, share: f32) -> Blend {
         0.0 if part.is_slow() => 0.0,
         weight => between(first.weight(part), weight),
     });
-    let powers = FitScale::ALL
+    let powers = RelevanceScale::ALL
         .map(|scale| (1.0 - share) * first.powers.get(scale) + share * found.powers.get(scale));
-    Blend { weights, stale: between(first.stale, found.stale), powers: FitScales(powers) }
+    Blend { weights, stale: between(first.stale, found.stale), powers: RelevanceScales(powers) }
         .normalized()
 }
 
@@ -276,7 +276,7 @@ mod tests {
             let mut candidate = |_| PartScores {
                 scores: BlendPart::ALL.map(|part| if is_of_next_item(part) { draw() } else { 0.0 }),
                 currency: draw(),
-                scales: FitScales::default(),
+                scales: RelevanceScales::default(),
             };
             let candidates: Vec<_> = (0..100).map(&mut candidate).collect();
             let taken =
@@ -296,14 +296,14 @@ mod tests {
     }
 
     #[test]
-    fn a_shop_with_seasons_learns_that_momentum_scales_a_fit() {
+    fn a_shop_with_seasons_learns_that_momentum_scales_relevance() {
         let mut trial = trial(300, |item| item.scores[BlendPart::Next as usize] * item.currency);
         // The same choices, but the search sees their cause only as momentum.
         for (scales, currency) in trial.scales.iter_mut().zip(&mut trial.currencies) {
-            *scales = scales.with(FitScale::Momentum, std::mem::replace(currency, 1.0).ln());
+            *scales = scales.with(RelevanceScale::Momentum, std::mem::replace(currency, 1.0).ln());
         }
         let blend = trial.search_blend(Blend::prior(Occasion::Session), &[]);
-        assert!(blend.powers.get(FitScale::Momentum) > 0.6, "{blend:?}");
+        assert!(blend.powers.get(RelevanceScale::Momentum) > 0.6, "{blend:?}");
     }
 
     #[test]

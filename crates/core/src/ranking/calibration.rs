@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{ItemLookup, RowId};
+use super::{ItemIndex, ItemLookup};
 
 /// The share of the history's distribution that is mixed into the slate's. Without it, a category that the slate
 /// lacks would make the divergence infinite.
@@ -16,15 +16,15 @@ pub struct CategoryDistribution(Vec<(String, f64)>);
 pub(super) type ItemCategories = (usize, f64);
 
 impl CategoryDistribution {
-    /// Returns the distribution of weighted rows. A row counts equally for each of its categories. Rows without a
-    /// category don't count, nor do rows whose weight is not above 0.
-    pub fn from_rows(
+    /// Returns the distribution of weighted items. An item counts equally for each of its categories. Items without a
+    /// category don't count, nor do items whose weight is not above 0.
+    pub fn from_items(
         catalog: &dyn ItemLookup,
-        rows: impl IntoIterator<Item = (RowId, f32)>,
+        indices: impl IntoIterator<Item = (ItemIndex, f32)>,
     ) -> Self {
         let mut sums: BTreeMap<&str, f64> = BTreeMap::new();
-        for (row, weight) in rows.into_iter().filter(|(_, weight)| *weight > 0.0) {
-            let categories = category_names(catalog, row);
+        for (index, weight) in indices.into_iter().filter(|(_, weight)| *weight > 0.0) {
+            let categories = category_names(catalog, index);
             for category in categories {
                 *sums.entry(category).or_default() +=
                     f64::from(weight) * category_share(categories);
@@ -39,20 +39,20 @@ impl CategoryDistribution {
         self.0.is_empty()
     }
 
-    /// Returns the categories of a row that are in this distribution.
+    /// Returns the categories of an item that are in this distribution.
     pub(super) fn item_categories(
         &self,
         catalog: &dyn ItemLookup,
-        row: RowId,
+        index: ItemIndex,
     ) -> Vec<ItemCategories> {
-        let categories = category_names(catalog, row);
+        let categories = category_names(catalog, index);
         let place = |name: &String| self.0.binary_search_by(|(listed, _)| listed.cmp(name)).ok();
         categories.iter().filter_map(place).map(|at| (at, category_share(categories))).collect()
     }
 }
 
-fn category_names(catalog: &dyn ItemLookup, row: RowId) -> &[String] {
-    catalog.metadata(row).map_or(&[], |item| &item.category)
+fn category_names(catalog: &dyn ItemLookup, index: ItemIndex) -> &[String] {
+    catalog.metadata(index).map_or(&[], |item| &item.category)
 }
 
 /// Returns the share of an item that each of its categories gets.
@@ -67,11 +67,11 @@ fn category_share(categories: &[String]) -> f64 {
 pub fn calibration_divergence(
     catalog: &dyn ItemLookup,
     target: &CategoryDistribution,
-    rows: &[RowId],
+    indices: &[ItemIndex],
 ) -> f64 {
     let mut state = CalibrationState::new(target);
-    for row in rows {
-        state.add_item(&target.item_categories(catalog, *row));
+    for index in indices {
+        state.add_item(&target.item_categories(catalog, *index));
     }
     state.divergence()
 }

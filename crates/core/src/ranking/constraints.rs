@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{ItemLookup, ItemMetadata, RowId};
+use super::{ItemIndex, ItemLookup, ItemMetadata};
 use crate::math::dot;
 use crate::policy::OriginQuotas;
 
@@ -41,14 +41,14 @@ pub enum UnmetConstraint {
 ///
 /// For unit vectors the sum of the cosines over all pairs is `(|sum v|^2 - sum |v|^2) / 2`, so this costs O(n d). An
 /// item without a vector has distance 1/2 to all others.
-pub fn intra_list_diversity(catalog: &dyn ItemLookup, rows: &[RowId]) -> f32 {
-    let n = rows.len();
+pub fn intra_list_diversity(catalog: &dyn ItemLookup, indices: &[ItemIndex]) -> f32 {
+    let n = indices.len();
     if n < 2 {
         return 1.0;
     }
     let mut sum = VectorSum::default();
     let mut norms = 0.0;
-    for vector in rows.iter().filter_map(|&row| catalog.embedding(row)) {
+    for vector in indices.iter().filter_map(|&index| catalog.embedding(index)) {
         sum.add(vector);
         norms += dot(vector, vector);
     }
@@ -57,32 +57,37 @@ pub fn intra_list_diversity(catalog: &dyn ItemLookup, rows: &[RowId]) -> f32 {
 }
 
 impl SlateConstraints {
-    /// Returns the diversity of `rows`, as far as the minimum needs it. Without a minimum, no vector is read.
-    pub(super) fn measure_diversity(&self, catalog: &dyn ItemLookup, rows: &[RowId]) -> f32 {
-        if self.diversity > 0.0 { intra_list_diversity(catalog, rows) } else { 0.0 }
+    /// Returns the diversity of these items, as far as the minimum needs it. Without a minimum, no vector is read.
+    pub(super) fn measure_diversity(&self, catalog: &dyn ItemLookup, indices: &[ItemIndex]) -> f32 {
+        if self.diversity > 0.0 { intra_list_diversity(catalog, indices) } else { 0.0 }
     }
 
-    /// Returns the minimums that `rows` miss.
-    pub fn find_unmet(&self, catalog: &dyn ItemLookup, rows: &[RowId]) -> Vec<UnmetConstraint> {
-        let reached = self.measure_diversity(catalog, rows);
+    /// Returns the minimums that these items miss.
+    pub fn find_unmet(
+        &self,
+        catalog: &dyn ItemLookup,
+        indices: &[ItemIndex],
+    ) -> Vec<UnmetConstraint> {
+        let reached = self.measure_diversity(catalog, indices);
         let diversity = UnmetConstraint::Diversity { wanted: self.diversity, reached };
         let diversity = (reached < self.diversity).then_some(diversity);
-        let quota = RemainingQuotas::new(&self.origin_quotas, rows.len());
-        let found =
-            |place: &str| rows.iter().filter(|row| is_row_from(catalog, **row, place)).count();
+        let quota = RemainingQuotas::new(&self.origin_quotas, indices.len());
+        let found = |place: &str| {
+            indices.iter().filter(|index| is_from_place(catalog, **index, place)).count()
+        };
         let short = quota.remaining.iter().filter(|(place, wanted)| found(place) < **wanted);
         let origins = short.map(|(place, _)| UnmetConstraint::Origin {
             place: (*place).into(),
             wanted: self.origin_quotas.0.get(*place).map_or(0.0, |share| share.get()),
-            reached: usize_to_f32(found(place)) / usize_to_f32(rows.len().max(1)),
+            reached: usize_to_f32(found(place)) / usize_to_f32(indices.len().max(1)),
         });
         diversity.into_iter().chain(origins).collect()
     }
 }
 
 /// Returns whether an item comes from a place, or from a part of it.
-pub(crate) fn is_row_from(catalog: &dyn ItemLookup, row: RowId, place: &str) -> bool {
-    catalog.metadata(row).is_some_and(|item| is_item_from(item, place))
+pub(crate) fn is_from_place(catalog: &dyn ItemLookup, index: ItemIndex, place: &str) -> bool {
+    catalog.metadata(index).is_some_and(|item| is_item_from(item, place))
 }
 
 fn is_item_from(item: &ItemMetadata, place: &str) -> bool {
@@ -128,26 +133,26 @@ impl<'a> RemainingQuotas<'a> {
         self.remaining.keys().filter(holds).max_by_key(|outer| outer.len()).copied()
     }
 
-    /// Returns the quotas that remain after `row` is added.
-    pub(super) fn after_adding(&self, catalog: &dyn ItemLookup, row: RowId) -> Self {
+    /// Returns the quotas that remain after an item is added.
+    pub(super) fn after_adding(&self, catalog: &dyn ItemLookup, index: ItemIndex) -> Self {
         let left = |(place, wanted): (&&'a str, &usize)| {
-            (*place, wanted.saturating_sub(usize::from(is_row_from(catalog, row, place))))
+            (*place, wanted.saturating_sub(usize::from(is_from_place(catalog, index, place))))
         };
         Self { remaining: self.remaining.iter().map(left).collect() }
     }
 
-    /// Returns whether `row` comes from a place with a quota.
-    pub(super) fn has_quota_for(&self, catalog: &dyn ItemLookup, row: RowId) -> bool {
-        self.remaining.keys().any(|place| is_row_from(catalog, row, place))
+    /// Returns whether an item comes from a place with a quota.
+    pub(super) fn has_quota_for(&self, catalog: &dyn ItemLookup, index: ItemIndex) -> bool {
+        self.remaining.keys().any(|place| is_from_place(catalog, index, place))
     }
 
-    /// Returns how much `row` helps to fill the quotas.
+    /// Returns how much an item helps to fill the quotas.
     ///
     /// - 2: fewer items are required afterwards.
     /// - 1: only a larger place gets nearer to its quota, while parts of it still need their own items.
     /// - 0: no quota changes.
-    pub(super) fn quota_gain(&self, catalog: &dyn ItemLookup, row: RowId) -> u8 {
-        let after = self.after_adding(catalog, row);
+    pub(super) fn quota_gain(&self, catalog: &dyn ItemLookup, index: ItemIndex) -> u8 {
+        let after = self.after_adding(catalog, index);
         if after.required_items() < self.required_items() { 2 } else { u8::from(after != *self) }
     }
 }

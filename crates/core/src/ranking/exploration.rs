@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use super::{ItemLookup, RowId, SlateConstraints, SourceScore};
+use super::{ItemIndex, ItemLookup, SlateConstraints, SourceScore};
 use crate::policy::Ratio;
 use crate::rng::CounterRng;
 
@@ -37,7 +37,7 @@ impl Default for ExplorationOptions {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ExplorationCandidate {
     /// The item.
-    pub row: RowId,
+    pub index: ItemIndex,
     /// Its chance, relative to the others.
     pub weight: u32,
     /// Whether it is recent. Of the others, only the first 100 that pass the filters enter a draw.
@@ -46,9 +46,9 @@ pub struct ExplorationCandidate {
 
 /// An item that was drawn at random.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct ExploredRow {
+pub struct ExplorationDraw {
     /// The item.
-    pub row: RowId,
+    pub index: ItemIndex,
     /// The item's place in the slate, from 1.
     pub place: usize,
     /// The probability that this item was drawn for this place, given the earlier draws.
@@ -75,42 +75,44 @@ impl ExplorationOptions {
         &self,
         catalog: &dyn ItemLookup,
         constraints: &SlateConstraints,
-        admit: &mut dyn FnMut(RowId) -> bool,
-        rows: &mut [RowId],
-    ) -> Vec<ExploredRow> {
-        let places = self.share_max.floor_count(rows.len()).min(PLACES_MAX);
+        admit: &mut dyn FnMut(ItemIndex) -> bool,
+        indices: &mut [ItemIndex],
+    ) -> Vec<ExplorationDraw> {
+        let places = self.share_max.floor_count(indices.len()).min(PLACES_MAX);
         if places == 0 {
             return Vec::new();
         }
 
-        let mut pool = self.collect_pool(|row| !rows.contains(&row) && admit(row));
-        let unmet_max = constraints.find_unmet(catalog, rows).len();
-        let mut explored: Vec<ExploredRow> = Vec::new();
+        let mut pool = self.collect_pool(|index| !indices.contains(&index) && admit(index));
+        let unmet_max = constraints.find_unmet(catalog, indices).len();
+        let mut explored: Vec<ExplorationDraw> = Vec::new();
         for draw in 0..places {
             let total: u64 = pool.iter().map(|candidate| u64::from(candidate.weight)).sum();
             let point = self.draws.draw_below(draw as u64, total);
             let Some(drawn) = find_at_weight(&pool, point) else { break };
-            let ExplorationCandidate { row, weight, .. } = pool.remove(drawn);
+            let ExplorationCandidate { index, weight, .. } = pool.remove(drawn);
 
             let is_free = |place: &usize| explored.iter().all(|earlier| earlier.place != *place);
             let fits = |place: &usize| {
-                constraints.find_unmet(catalog, &replace_row(rows, *place, row)).len() <= unmet_max
+                constraints.find_unmet(catalog, &replace_item(indices, *place, index)).len()
+                    <= unmet_max
             };
-            let mut free = (1..=rows.len()).rev().filter(is_free).take(PLACES_TRIED_MAX);
+            let mut free = (1..=indices.len()).rev().filter(is_free).take(PLACES_TRIED_MAX);
             if let Some(place) = free.find(fits) {
-                rows.copy_from_slice(&replace_row(rows, place, row));
+                indices.copy_from_slice(&replace_item(indices, place, index));
                 let propensity = f64::from(weight) / total as f64;
-                explored.push(ExploredRow { row, place, propensity });
+                explored.push(ExplorationDraw { index, place, propensity });
             }
         }
         explored
     }
 
-    fn collect_pool(&self, mut admit: impl FnMut(RowId) -> bool) -> Vec<ExplorationCandidate> {
+    fn collect_pool(&self, mut admit: impl FnMut(ItemIndex) -> bool) -> Vec<ExplorationCandidate> {
         let mut pool = Vec::new();
         let mut older_count = 0;
         for candidate in self.candidates.iter() {
-            if (candidate.is_recent || older_count < Self::OLDER_ITEMS_MAX) && admit(candidate.row)
+            if (candidate.is_recent || older_count < Self::OLDER_ITEMS_MAX)
+                && admit(candidate.index)
             {
                 older_count += usize::from(!candidate.is_recent);
                 pool.push(*candidate);
@@ -120,20 +122,20 @@ impl ExplorationOptions {
     }
 }
 
-/// Returns the index of the candidate whose weight covers `point`, if all weights are laid end to end.
+/// Returns the position of the candidate whose weight covers `point`, if all weights are laid end to end.
 fn find_at_weight(pool: &[ExplorationCandidate], point: u64) -> Option<usize> {
     let mut end = 0;
-    for (index, candidate) in pool.iter().enumerate() {
+    for (position, candidate) in pool.iter().enumerate() {
         end += u64::from(candidate.weight);
         if point < end {
-            return Some(index);
+            return Some(position);
         }
     }
     None
 }
 
-/// Returns the rows with `row` at `place`.
-fn replace_row(rows: &[RowId], place: usize, row: RowId) -> Vec<RowId> {
-    let place = |(at, old): (usize, &RowId)| if at + 1 == place { row } else { *old };
-    rows.iter().enumerate().map(place).collect()
+/// Returns the items with `index` at `place`.
+fn replace_item(indices: &[ItemIndex], place: usize, index: ItemIndex) -> Vec<ItemIndex> {
+    let place = |(at, old): (usize, &ItemIndex)| if at + 1 == place { index } else { *old };
+    indices.iter().enumerate().map(place).collect()
 }

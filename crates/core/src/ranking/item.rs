@@ -3,8 +3,11 @@
 use super::AttributeValue;
 use crate::ids::{ItemId, Jurisdiction, UnixMillis};
 
-/// The number that one node gives an item, without gaps. It differs between nodes and can change at a restart.
-pub type RowId = u32;
+/// The position of an item in one node's catalog. Indices are dense, so they address arrays and bitmaps.
+///
+/// An item's index differs between nodes and can change at a restart. Use its [`ItemId`] in anything that is stored
+/// or sent.
+pub type ItemIndex = u32;
 
 /// The attributes of an item that filters, constraints and explanations read.
 #[derive(Debug, Clone, PartialEq)]
@@ -98,31 +101,31 @@ impl ItemMetadata {
 
 /// The catalog, as ranking reads it.
 pub trait ItemLookup {
-    /// Returns the attributes of a row, or `None` if the item was deleted.
-    fn metadata(&self, row: RowId) -> Option<&ItemMetadata>;
+    /// Returns the attributes of an item, or `None` if it was deleted.
+    fn metadata(&self, index: ItemIndex) -> Option<&ItemMetadata>;
 
-    /// Returns [`ItemMetadata::open_since`] of a row. A catalog keeps that in a column, which stays in the processor's
+    /// Returns [`ItemMetadata::open_since`] of an item. A catalog keeps that in a column, which stays in the processor's
     /// cache while the attributes don't.
-    fn open_since(&self, row: RowId) -> Option<UnixMillis> {
-        self.metadata(row)?.open_since()
+    fn open_since(&self, index: ItemIndex) -> Option<UnixMillis> {
+        self.metadata(index)?.open_since()
     }
 
-    /// Returns an upper bound of the number of rows from a place, including its parts.
-    fn origin_rows_max(&self, _place: &str) -> usize {
+    /// Returns an upper bound of the number of items from a place, including its parts.
+    fn origin_items_max(&self, _place: &str) -> usize {
         usize::MAX
     }
 
-    /// Returns the number of a creator's rows.
-    fn count_creator_rows(&self, _creator: &str) -> usize {
+    /// Returns the number of a creator's items.
+    fn count_creator_items(&self, _creator: &str) -> usize {
         usize::MAX
     }
 
-    /// Returns the unit vector of a row, if it has one.
-    fn vector(&self, row: RowId) -> Option<&[f32]>;
+    /// Returns the unit vector of an item, if it has one.
+    fn vector(&self, index: ItemIndex) -> Option<&[f32]>;
 
-    /// Returns the unit vector that measures how similar rows are. It is the row's own vector, unless a model has a
+    /// Returns the unit vector that measures how similar items are. It is the item's own vector, unless a model has a
     /// better one.
-    fn embedding(&self, row: RowId) -> Option<&[f32]> {
-        self.vector(row)
+    fn embedding(&self, index: ItemIndex) -> Option<&[f32]> {
+        self.vector(index)
     }
 }

@@ -30,28 +30,28 @@ mod source;
 mod tests;
 
 pub use attributes::{AttributeCondition, AttributeFilter, AttributeRef, AttributeValue};
-pub use blend::{Blend, BlendPart, Blends, FitScale, FitScales, Occasion};
+pub use blend::{Blend, BlendPart, Blends, Occasion, RelevanceScale, RelevanceScales};
 pub use blend_search::{BlendTrial, PartScores};
 pub use calibration::{CategoryDistribution, calibration_divergence};
 pub use candidate::{Candidate, CandidateTable, ScoreCell, SourceScore};
 pub use category_paths::{CATEGORY_PATHS, LEVEL_SEPARATOR, expand_categories, spell_category};
-pub(crate) use constraints::is_row_from;
+pub(crate) use constraints::is_from_place;
 pub use constraints::{SlateConstraints, UnmetConstraint, intra_list_diversity};
-pub use exploration::{ExplorationCandidate, ExplorationOptions, ExploredRow};
+pub use exploration::{ExplorationCandidate, ExplorationDraw, ExplorationOptions};
 pub use exploration_weights::{ItemTrial, weigh_item_trials};
 pub use filter::{
-    CandidateFilter, ExcludedRowsFilter, ExpiryFilter, JurisdictionFilter, MinAgeFilter, RowSet,
+    CandidateFilter, ExcludedItemsFilter, ExpiryFilter, ItemSet, JurisdictionFilter, MinAgeFilter,
     UnavailableFilter,
 };
-pub use grouping::RowGrouping;
-pub use item::{Episode, ItemLookup, ItemMetadata, RowId};
+pub use grouping::ItemGrouping;
+pub use item::{Episode, ItemIndex, ItemLookup, ItemMetadata};
 pub use language::{is_in_language_range, tag_to_language, tag_to_language_key};
 pub use objectives::{ObjectiveContext, SlateObjectives};
-pub use pins::PinnedRow;
+pub use pins::PinnedItem;
 pub use pipeline::{
     RankingRequest, RankingResult, ScoredItem, SourceFailure, collect_scores, rank_grouped_items,
     rank_items,
 };
 pub use scorer::{CandidateScorer, LinearScorer, RankingParameter};
 pub use slate::{Slate, compose_slate};
-pub use source::{CandidateSource, ROWS_PER_SEARCH_MAX, RowFilter, SourceError};
+pub use source::{CandidateSource, ITEMS_PER_SEARCH_MAX, ItemFilter, SourceError};

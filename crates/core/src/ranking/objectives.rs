@@ -17,7 +17,7 @@ use std::num::NonZeroU64;
 use std::sync::Arc;
 
 use super::calibration::{CalibrationState, ItemCategories, position_weight};
-use super::{CategoryDistribution, ItemLookup, ItemMetadata, RankingParameter, RowId};
+use super::{CategoryDistribution, ItemIndex, ItemLookup, ItemMetadata, RankingParameter};
 use crate::ids::{Jurisdiction, UnixMillis};
 use crate::policy::Ratio;
 use crate::report::CreatorDebts;
@@ -202,7 +202,7 @@ impl ObjectiveContext {
         let smallness = item
             .creator
             .as_deref()
-            .map_or(0.0, |name| (catalog.count_creator_rows(name).max(1) as f64).sqrt().recip());
+            .map_or(0.0, |name| (catalog.count_creator_items(name).max(1) as f64).sqrt().recip());
         let debts = self.creator_debts.as_ref().zip(item.creator.as_deref());
         let debt = debts.map_or(0.0, |(debts, creator)| debts.find_debt(creator));
         f64::from(self.objectives.freshness.get()) * self.item_freshness(item.published)
@@ -251,7 +251,7 @@ pub(super) enum ActiveObjectives {
 #[derive(Debug)]
 pub(super) struct ObjectiveScorer<'a> {
     context: &'a ObjectiveContext,
-    features: BTreeMap<RowId, ItemFeatures<'a>>,
+    features: BTreeMap<ItemIndex, ItemFeatures<'a>>,
     /// The highest relevance score of the shortlist.
     score_max: f64,
     /// The most items that one creator may have.
@@ -262,23 +262,23 @@ impl<'a> ObjectiveScorer<'a> {
     /// Returns the scorer for a slate of `limit` items out of `ranked`.
     pub(super) fn new(
         catalog: &'a dyn ItemLookup,
-        ranked: &[(RowId, f32)],
+        ranked: &[(ItemIndex, f32)],
         limit: usize,
         context: &'a ObjectiveContext,
     ) -> Self {
         let looked_at =
             if context.has_weights() || context.has_creator_limit() { ranked } else { &[] };
-        let features = |row: RowId| {
-            let metadata = catalog.metadata(row);
+        let features = |index: ItemIndex| {
+            let metadata = catalog.metadata(index);
             ItemFeatures {
-                categories: context.target_distribution.item_categories(catalog, row),
+                categories: context.target_distribution.item_categories(catalog, index),
                 bonus: metadata.map_or(0.0, |item| context.item_bonus(catalog, item)),
                 creator: metadata.and_then(|item| item.creator.as_deref()),
             }
         };
         Self {
             context,
-            features: looked_at.iter().map(|(row, _)| (*row, features(*row))).collect(),
+            features: looked_at.iter().map(|(index, _)| (*index, features(*index))).collect(),
             score_max: ranked.first().map_or(1.0, |(_, score)| score.max(f32::MIN_POSITIVE)).into(),
             creator_items_max: context.objectives.creator_share_max.floor_count(limit).max(1),
         }
@@ -292,19 +292,19 @@ impl<'a> ObjectiveScorer<'a> {
     }
 
     /// Returns whether the slate `items` meets the objectives better than the slate `other`.
-    pub(super) fn is_better(&self, items: &[(RowId, f32)], other: &[(RowId, f32)]) -> bool {
+    pub(super) fn is_better(&self, items: &[(ItemIndex, f32)], other: &[(ItemIndex, f32)]) -> bool {
         let excess = self.creator_excess(items).cmp(&self.creator_excess(other));
         excess.then(self.objective_value(other).total_cmp(&self.objective_value(items))).is_lt()
     }
 
     /// Returns the value of the objective function for a finished slate.
-    fn objective_value(&self, items: &[(RowId, f32)]) -> f64 {
+    fn objective_value(&self, items: &[(ItemIndex, f32)]) -> f64 {
         let mut calibration = CalibrationState::new(&self.context.target_distribution);
         let mut value = 0.0;
         let mut weight = 0.0;
-        for ((row, score), place) in items.iter().zip(1..) {
-            calibration.add_item(&self.item_features(*row).categories);
-            value += position_weight(place) * self.item_value(*row, *score);
+        for ((index, score), place) in items.iter().zip(1..) {
+            calibration.add_item(&self.item_features(*index).categories);
+            value += position_weight(place) * self.item_value(*index, *score);
             weight += position_weight(place);
         }
         let mean = if weight > 0.0 { value / weight } else { 0.0 };
@@ -312,25 +312,25 @@ impl<'a> ObjectiveScorer<'a> {
     }
 
     /// Returns the number of items above the limits of their creators.
-    fn creator_excess(&self, items: &[(RowId, f32)]) -> usize {
+    fn creator_excess(&self, items: &[(ItemIndex, f32)]) -> usize {
         let mut creators = CreatorCounts::default();
-        for (row, _) in items {
-            creators.add_creator(self.item_features(*row).creator);
+        for (index, _) in items {
+            creators.add_creator(self.item_features(*index).creator);
         }
         let over = |items: &usize| items.saturating_sub(self.creator_items_max);
         creators.0.values().map(over).sum()
     }
 
     /// Returns the value of an item without calibration. It is the same at every place.
-    fn item_value(&self, row: RowId, score: f32) -> f64 {
+    fn item_value(&self, index: ItemIndex, score: f32) -> f64 {
         let relevance = self.context.relevance_weight() * f64::from(score) / self.score_max;
-        relevance + self.item_features(row).bonus
+        relevance + self.item_features(index).bonus
     }
 
-    fn item_features(&self, row: RowId) -> &ItemFeatures<'a> {
+    fn item_features(&self, index: ItemIndex) -> &ItemFeatures<'a> {
         static UNKNOWN: ItemFeatures<'static> =
             ItemFeatures { categories: Vec::new(), bonus: 0.0, creator: None };
-        self.features.get(&row).unwrap_or(&UNKNOWN)
+        self.features.get(&index).unwrap_or(&UNKNOWN)
     }
 }
 
@@ -369,28 +369,28 @@ impl<'a> PartialSlate<'a> {
         }
     }
 
-    pub(super) fn add_row(&mut self, row: RowId) {
-        let features = self.objective_scorer.item_features(row);
+    pub(super) fn add_item(&mut self, index: ItemIndex) {
+        let features = self.objective_scorer.item_features(index);
         self.calibration.add_item(&features.categories);
         self.creators.add_creator(features.creator);
     }
 
     /// Returns the value of an item at the next place, or `None` if only relevance counts.
-    pub(super) fn marginal_value(&self, row: RowId, score: f32) -> Option<f64> {
+    pub(super) fn marginal_value(&self, index: ItemIndex, score: f32) -> Option<f64> {
         let scorer = self.objective_scorer;
-        let gain = || self.calibration.calibration_gain(&scorer.item_features(row).categories);
+        let gain = || self.calibration.calibration_gain(&scorer.item_features(index).categories);
         let calibration = f64::from(scorer.context.calibration_weight().get());
-        let value = || scorer.item_value(row, score) + calibration * gain();
+        let value = || scorer.item_value(index, score) + calibration * gain();
         (self.active_objectives == ActiveObjectives::All).then(value)
     }
 
     /// Returns whether the item's creator is still below the limit.
-    pub(super) fn has_creator_room(&self, row: RowId) -> bool {
+    pub(super) fn has_creator_room(&self, index: ItemIndex) -> bool {
         if self.active_objectives == ActiveObjectives::Nothing {
             return true;
         }
         let taken = |creator| self.creators.0.get(creator).copied().unwrap_or_default();
-        let creator = self.objective_scorer.item_features(row).creator;
+        let creator = self.objective_scorer.item_features(index).creator;
         creator.is_none_or(|creator| taken(creator) < self.objective_scorer.creator_items_max)
     }
 }

@@ -3,16 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::filter::combine_filters;
-use super::grouping::{RowGrouping, SlateGroups};
+use super::grouping::{ItemGrouping, SlateGroups};
 use super::pins::{append_later_pins, list_later_pins, place_pins};
 use super::selection::{SlateSelection, select_slate};
 use super::{
-    Candidate, CandidateFilter, CandidateScorer, CandidateSource, CandidateTable,
-    ExplorationOptions, ExploredRow, ItemLookup, ObjectiveContext, PinnedRow, RankingParameter,
-    RowFilter, RowId, SlateConstraints, SourceError, SourceScore, UnmetConstraint,
+    Candidate, CandidateFilter, CandidateScorer, CandidateSource, CandidateTable, ExplorationDraw,
+    ExplorationOptions, ItemFilter, ItemIndex, ItemLookup, ObjectiveContext, PinnedItem,
+    RankingParameter, SlateConstraints, SourceError, SourceScore, UnmetConstraint,
 };
 use crate::policy::SignalSet;
-use crate::ranking::constraints::is_row_from;
+use crate::ranking::constraints::is_from_place;
 
 /// The number of candidates requested from each source per item of the slate.
 const OVERSAMPLE: usize = 4;
@@ -33,7 +33,7 @@ pub struct RankingRequest {
     /// The options for random new items.
     pub exploration: ExplorationOptions,
     /// The items with fixed places. A slate with pins is not explored.
-    pub pins: Vec<PinnedRow>,
+    pub pins: Vec<PinnedItem>,
 }
 
 impl RankingRequest {
@@ -43,11 +43,11 @@ impl RankingRequest {
     }
 }
 
-/// The rows that sources have brought, each with its source's score.
-type FoundRows = Vec<(RowId, SourceScore)>;
+/// The items that sources have brought, each with its source's score.
+type FoundItems = Vec<(ItemIndex, SourceScore)>;
 
-/// The scores of a slate's items, by row.
-type CandidateMap = BTreeMap<RowId, Vec<SourceScore>>;
+/// The scores of a slate's items, by index.
+type CandidateMap = BTreeMap<ItemIndex, Vec<SourceScore>>;
 
 /// The error of a source that failed.
 pub type SourceFailure = SourceError;
@@ -56,7 +56,7 @@ pub type SourceFailure = SourceError;
 #[derive(Debug, Clone, PartialEq)]
 pub struct ScoredItem {
     /// The item.
-    pub row: RowId,
+    pub index: ItemIndex,
     /// The sum of the contributions.
     pub score: f32,
     /// The score of each source, with its contribution to the item's score, largest first.
@@ -85,7 +85,7 @@ pub struct RankingResult {
     /// The minimums that the slate misses.
     pub unmet_constraints: Vec<UnmetConstraint>,
     /// The items drawn at random, with their probabilities. This stays in the home domain and is in no answer.
-    pub explored_rows: Vec<ExploredRow>,
+    pub explored_items: Vec<ExplorationDraw>,
     /// Whether further items pass the filters.
     pub has_more: bool,
     /// The number of candidates that the slate has no room for.
@@ -108,14 +108,14 @@ pub fn rank_items(
     rank_grouped_items(request, sources, filters, scorer, catalog, None)
 }
 
-/// Does what [`rank_items`] does. With a grouping, the slate has one row of each group, besides its pins.
+/// Does what [`rank_items`] does. With a grouping, the slate has one item of each group, besides its pins.
 pub fn rank_grouped_items(
     request: &RankingRequest,
     sources: &[Box<dyn CandidateSource + '_>],
     filters: &[Box<dyn CandidateFilter + '_>],
     scorer: &dyn CandidateScorer,
     catalog: &dyn ItemLookup,
-    grouping: Option<&dyn RowGrouping>,
+    grouping: Option<&dyn ItemGrouping>,
 ) -> RankingResult {
     let keep = combine_filters(filters, catalog);
     let groups = grouping.map(|grouping| SlateGroups::new(grouping, &request.pins, &keep));
@@ -130,7 +130,7 @@ pub fn rank_grouped_items(
     let queried_sources = context.sources.iter().map(|source| source.name()).collect();
     let later_pins = list_later_pins(request, &keep);
     let count_kept = |name: &str, most| scorer.count_candidates(name, most);
-    let eligible = EligibleRows { keep: &keep, later_pins: &later_pins, groups: context.groups };
+    let eligible = EligibleItems { keep: &keep, later_pins: &later_pins, groups: context.groups };
     let (table, failures) =
         score_candidates(request, &context.sources, &count_kept, eligible, catalog);
     build_result(
@@ -150,11 +150,12 @@ pub fn collect_scores(
 ) -> Vec<Candidate> {
     let keep = combine_filters(filters, catalog);
     let sources = select_granted(request, sources);
-    let eligible = EligibleRows { keep: &keep, later_pins: &[], groups: None };
+    let eligible = EligibleItems { keep: &keep, later_pins: &[], groups: None };
     let (mut table, _) = score_candidates(request, &sources, &|_, most| most, eligible, catalog);
     table.replace_bounds(&sources);
-    let to_candidate = |&row| Candidate { row, source_scores: table.list_scores(row).collect() };
-    table.rows().iter().map(to_candidate).collect()
+    let to_candidate =
+        |&index| Candidate { index, source_scores: table.list_scores(index).collect() };
+    table.indices().iter().map(to_candidate).collect()
 }
 
 fn select_granted<'a>(
@@ -165,10 +166,10 @@ fn select_granted<'a>(
     all.filter(|source| source.required_signals().is_subset(request.granted_signals)).collect()
 }
 
-/// The rows that may be candidates: those that `keep` accepts, except the pins of later pages.
-struct EligibleRows<'a> {
-    keep: &'a dyn Fn(RowId) -> bool,
-    later_pins: &'a [RowId],
+/// The items that may be candidates: those that `keep` accepts, except the pins of later pages.
+struct EligibleItems<'a> {
+    keep: &'a dyn Fn(ItemIndex) -> bool,
+    later_pins: &'a [ItemIndex],
     groups: Option<&'a SlateGroups<'a>>,
 }
 
@@ -177,13 +178,13 @@ fn score_candidates(
     request: &RankingRequest,
     sources: &[&dyn CandidateSource],
     count_kept: &dyn Fn(&str, usize) -> usize,
-    EligibleRows { keep, later_pins, groups }: EligibleRows<'_>,
+    EligibleItems { keep, later_pins, groups }: EligibleItems<'_>,
     catalog: &dyn ItemLookup,
 ) -> (CandidateTable, Vec<SourceFailure>) {
     let choosing: Vec<_> =
         sources.iter().copied().filter(|source| !source.only_reorders()).collect();
     let wanted = request.candidates_max();
-    let mut candidates = FoundRows::with_capacity(choosing.len() * CANDIDATES_MIN / 2);
+    let mut candidates = FoundItems::with_capacity(choosing.len() * CANDIDATES_MIN / 2);
     let failures = collect_candidates(
         &choosing,
         SourceQuota { most: wanted, count_kept, groups },
@@ -192,7 +193,7 @@ fn score_candidates(
         &mut candidates,
     );
     backfill_origin(request, &choosing, catalog, keep, groups, &mut candidates);
-    candidates.retain(|(row, _)| !later_pins.contains(row));
+    candidates.retain(|(index, _)| !later_pins.contains(index));
     (CandidateTable::new(&candidates, &choosing), failures)
 }
 
@@ -208,15 +209,15 @@ struct SourceQuota<'a> {
 fn collect_candidates(
     sources: &[&dyn CandidateSource],
     SourceQuota { most, count_kept, groups }: SourceQuota<'_>,
-    keep: &dyn Fn(RowId) -> bool,
-    mut passing_rows: Option<BTreeSet<RowId>>,
-    candidates: &mut FoundRows,
+    keep: &dyn Fn(ItemIndex) -> bool,
+    mut passing_items: Option<BTreeSet<ItemIndex>>,
+    candidates: &mut FoundItems,
 ) -> Vec<SourceFailure> {
     let mut failures = Vec::new();
     for source in sources {
         let kept = count_kept(source.name(), most);
-        let wanted = if source.searches_all_rows() { most.max(kept) } else { kept };
-        let filter = RowFilter::new(keep).with_passing_rows(passing_rows.as_ref());
+        let wanted = if source.searches_all_items() { most.max(kept) } else { kept };
+        let filter = ItemFilter::new(keep).with_passing_items(passing_items.as_ref());
         let mut found = match source.find_candidates(wanted, &filter) {
             Ok(found) => found,
             Err(failure) => {
@@ -225,9 +226,9 @@ fn collect_candidates(
             }
         };
         // The check is repeated here, so a source that ignores the filter can't bypass it.
-        found.retain(|(row, _)| keep(*row));
-        if source.searches_all_rows() && found.len() < wanted {
-            passing_rows = Some(found.iter().map(|(row, _)| *row).collect());
+        found.retain(|(index, _)| keep(*index));
+        if source.searches_all_items() && found.len() < wanted {
+            passing_items = Some(found.iter().map(|(index, _)| *index).collect());
         }
         if let Some(groups) = groups {
             found = groups.offer_candidates(*source, found, kept, keep).unwrap_or_else(|failure| {
@@ -246,24 +247,24 @@ fn backfill_origin(
     request: &RankingRequest,
     sources: &[&dyn CandidateSource],
     catalog: &dyn ItemLookup,
-    keep: &dyn Fn(RowId) -> bool,
+    keep: &dyn Fn(ItemIndex) -> bool,
     groups: Option<&SlateGroups<'_>>,
-    candidates: &mut FoundRows,
+    candidates: &mut FoundItems,
 ) {
     for (place, share) in &request.constraints.origin_quotas.0 {
         let wanted = share.ceil_count(request.limit);
-        let local = |row: RowId| is_row_from(catalog, row, place);
-        let rows = candidates.iter().map(|(row, _)| *row);
-        let mut local_rows: BTreeSet<_> = rows.filter(|row| local(*row)).collect();
+        let local = |index: ItemIndex| is_from_place(catalog, index, place);
+        let indices = candidates.iter().map(|(index, _)| *index);
+        let mut local_items: BTreeSet<_> = indices.filter(|index| local(*index)).collect();
         if let Some(mut admit) = groups.map(|groups| groups.admit_once(&[])) {
-            local_rows.retain(|row| admit(*row));
+            local_items.retain(|index| admit(*index));
         }
         // To find rare items, sources search much of the catalog. So don't ask if it has no more of them.
-        if local_rows.len() < wanted.min(catalog.origin_rows_max(place)) {
+        if local_items.len() < wanted.min(catalog.origin_items_max(place)) {
             let _ = collect_candidates(
                 sources,
                 SourceQuota { most: wanted, count_kept: &|_, most| most, groups },
-                &|row| local(row) && keep(row),
+                &|index| local(index) && keep(index),
                 None,
                 candidates,
             );
@@ -271,16 +272,16 @@ fn backfill_origin(
     }
 }
 
-/// Adds the missing scores of a row, from the sources that did not bring it.
+/// Adds the missing scores of an item, from the sources that did not bring it.
 fn score_with_all_sources(
     sources: &[&dyn CandidateSource],
-    row: RowId,
+    index: ItemIndex,
     scores: &mut Vec<SourceScore>,
 ) {
     for source in sources {
         let name = source.name();
         if scores.iter().all(|score| score.source != name) {
-            scores.extend(source.score(row));
+            scores.extend(source.score(index));
         }
     }
 }
@@ -291,59 +292,62 @@ struct RankingContext<'a> {
     sources: Vec<&'a dyn CandidateSource>,
     scorer: &'a dyn CandidateScorer,
     shelf: &'a dyn ItemLookup,
-    keep: &'a dyn Fn(RowId) -> bool,
+    keep: &'a dyn Fn(ItemIndex) -> bool,
     groups: Option<&'a SlateGroups<'a>>,
 }
 
 fn build_result(
     context: &RankingContext<'_>,
     table: CandidateTable,
-    later_pins: &[RowId],
+    later_pins: &[ItemIndex],
     mut result: RankingResult,
 ) -> RankingResult {
     let RankingContext { request, shelf: catalog, .. } = context;
     let SlateSelection { slate, tables, candidate_count } =
         select_slate(request, table, &context.sources, context.scorer, *catalog, context.groups);
-    let mut rows: Vec<RowId> = slate.items.iter().map(|(row, _)| *row).collect();
+    let mut indices: Vec<ItemIndex> = slate.items.iter().map(|(index, _)| *index).collect();
     let mut candidates = CandidateMap::new();
-    for row in &rows {
+    for index in &indices {
         let mut scores = Vec::with_capacity(context.sources.len());
         for table in &tables {
-            scores.extend(table.list_scores(*row));
+            scores.extend(table.list_scores(*index));
         }
-        candidates.insert(*row, scores);
+        candidates.insert(*index, scores);
     }
-    result.items.reserve(rows.len());
-    result.spare_count = candidate_count.saturating_sub(rows.len());
+    result.items.reserve(indices.len());
+    result.spare_count = candidate_count.saturating_sub(indices.len());
     result.has_more = result.spare_count > 0;
-    result.failures.extend(context.order_slate(&mut rows, &mut candidates));
-    let mut pinned = place_pins(request, *catalog, context.keep, &mut rows);
-    pinned.extend(append_later_pins(later_pins, request.limit, &mut rows));
-    result.has_more |= candidates.keys().chain(later_pins).any(|row| !rows.contains(row));
+    result.failures.extend(context.order_slate(&mut indices, &mut candidates));
+    let mut pinned = place_pins(request, *catalog, context.keep, &mut indices);
+    pinned.extend(append_later_pins(later_pins, request.limit, &mut indices));
+    result.has_more |= candidates.keys().chain(later_pins).any(|index| !indices.contains(index));
     if pinned.is_empty() && later_pins.is_empty() {
-        let mut admit_once = context.groups.map(|groups| groups.admit_once(&rows));
-        result.explored_rows = request.exploration.explore_slate(
+        let mut admit_once = context.groups.map(|groups| groups.admit_once(&indices));
+        result.explored_items = request.exploration.explore_slate(
             *catalog,
             &request.constraints,
-            &mut |row| admit_once.as_mut().map_or_else(|| (context.keep)(row), |admit| admit(row)),
-            &mut rows,
+            &mut |index| {
+                admit_once.as_mut().map_or_else(|| (context.keep)(index), |admit| admit(index))
+            },
+            &mut indices,
         );
     }
-    result.unmet_constraints = if result.explored_rows.is_empty() && pinned.is_empty() {
+    result.unmet_constraints = if result.explored_items.is_empty() && pinned.is_empty() {
         slate.unmet_constraints
     } else {
-        request.constraints.find_unmet(*catalog, &rows)
+        request.constraints.find_unmet(*catalog, &indices)
     };
-    let by_chance: BTreeSet<RowId> = result.explored_rows.iter().map(|item| item.row).collect();
-    for row in rows {
-        let mut scores = candidates.remove(&row).unwrap_or_default();
-        if by_chance.contains(&row) {
-            score_with_all_sources(&context.sources, row, &mut scores);
+    let by_chance: BTreeSet<ItemIndex> =
+        result.explored_items.iter().map(|item| item.index).collect();
+    for index in indices {
+        let mut scores = candidates.remove(&index).unwrap_or_default();
+        if by_chance.contains(&index) {
+            score_with_all_sources(&context.sources, index, &mut scores);
             scores.push(ExplorationOptions::source_score());
         }
-        let mut item = context.explain_candidate(Candidate { row, source_scores: scores });
-        if pinned.contains(&row) {
-            item.contributions.insert(0, (PinnedRow::source_score(), 0.0));
+        let mut item = context.explain_candidate(Candidate { index, source_scores: scores });
+        if pinned.contains(&index) {
+            item.contributions.insert(0, (PinnedItem::source_score(), 0.0));
         }
         result.items.push(item);
     }
@@ -352,66 +356,72 @@ fn build_result(
 }
 
 impl RankingContext<'_> {
-    /// Adds the scores of the sources that only order. Each row then moves by as many places as they change its rank, so
+    /// Adds the scores of the sources that only order. Each item then moves by as many places as they change its rank, so
     /// an order that objectives made stays where these sources say nothing.
-    fn order_slate(&self, rows: &mut Vec<RowId>, scores: &mut CandidateMap) -> Vec<SourceFailure> {
+    fn order_slate(
+        &self,
+        indices: &mut Vec<ItemIndex>,
+        scores: &mut CandidateMap,
+    ) -> Vec<SourceFailure> {
         let ordering: Vec<_> = self.sources.iter().copied().filter(|s| s.only_reorders()).collect();
         if ordering.is_empty() {
             return Vec::new();
         }
-        let chosen: BTreeSet<_> = rows.iter().copied().collect();
-        let before = self.rank_rows(scores);
-        let is_chosen = |row| chosen.contains(&row);
-        let mut found = FoundRows::new();
+        let chosen: BTreeSet<_> = indices.iter().copied().collect();
+        let before = self.rank_by_score(scores);
+        let is_chosen = |index| chosen.contains(&index);
+        let mut found = FoundItems::new();
         let failures = collect_candidates(
             &ordering,
-            SourceQuota { most: rows.len(), count_kept: &|_, most| most, groups: None },
+            SourceQuota { most: indices.len(), count_kept: &|_, most| most, groups: None },
             &is_chosen,
             Some(chosen.clone()),
             &mut found,
         );
-        for (row, score) in found {
-            let own = scores.entry(row).or_default();
+        for (index, score) in found {
+            let own = scores.entry(index).or_default();
             // An item and its SKU can both be popular.
             if own.iter().all(|other| other.source != score.source) {
                 own.push(score);
             }
         }
-        let after = self.rank_rows(scores);
-        let rank = |ranks: &BTreeMap<RowId, i64>, row| ranks.get(&row).copied().unwrap_or_default();
+        let after = self.rank_by_score(scores);
+        let rank = |ranks: &BTreeMap<ItemIndex, i64>, index| {
+            ranks.get(&index).copied().unwrap_or_default()
+        };
         let mut moved: Vec<_> = (0..)
-            .zip(rows.drain(..))
-            .map(|(place, row)| (place + rank(&after, row) - rank(&before, row), row))
+            .zip(indices.drain(..))
+            .map(|(place, index)| (place + rank(&after, index) - rank(&before, index), index))
             .collect();
         moved.sort_by_key(|(place, _)| *place);
-        rows.extend(moved.into_iter().map(|(_, row)| row));
+        indices.extend(moved.into_iter().map(|(_, index)| index));
         failures
     }
 
-    /// Returns the place of each row by its score.
-    fn rank_rows(&self, scores: &CandidateMap) -> BTreeMap<RowId, i64> {
-        let sum = |(row, scores): (&RowId, &Vec<SourceScore>)| {
-            (*row, self.scorer.score(&Candidate { row: *row, source_scores: scores.clone() }))
+    /// Returns the place of each item by its score.
+    fn rank_by_score(&self, scores: &CandidateMap) -> BTreeMap<ItemIndex, i64> {
+        let sum = |(index, scores): (&ItemIndex, &Vec<SourceScore>)| {
+            (*index, self.scorer.score(&Candidate { index: *index, source_scores: scores.clone() }))
         };
         let mut scored: Vec<_> = scores.iter().map(sum).collect();
         scored.sort_by(|a, b| b.1.total_cmp(&a.1));
-        scored.into_iter().map(|(row, _)| row).zip(0..).collect()
+        scored.into_iter().map(|(index, _)| index).zip(0..).collect()
     }
 
     fn explain_candidate(&self, candidate: Candidate) -> ScoredItem {
-        let row = candidate.row;
+        let index = candidate.index;
         let score = self.scorer.score(&candidate);
         let explain = |source_score: SourceScore| {
-            let share = self.scorer.contribution(row, &source_score);
+            let share = self.scorer.contribution(index, &source_score);
             if ScoredItem::is_reason(share, score) {
-                (add_explanation_item(&self.sources, row, source_score), share)
+                (add_explanation_item(&self.sources, index, source_score), share)
             } else {
                 (source_score, share)
             }
         };
         let mut contributions: Vec<_> = candidate.source_scores.into_iter().map(explain).collect();
         contributions.sort_by(|a, b| b.1.total_cmp(&a.1));
-        ScoredItem { row, score, contributions }
+        ScoredItem { index, score, contributions }
     }
 }
 
@@ -422,7 +432,7 @@ fn main_parameters(context: &RankingContext<'_>, result: &RankingResult) -> Vec<
     let mut parameters =
         context.request.objectives.main_parameters(context.scorer.main_parameters(&used));
     // These two fill places and score nothing. Each weighs its share of the places, and the other weights shrink.
-    for source in [ExplorationOptions::NAME, PinnedRow::NAME] {
+    for source in [ExplorationOptions::NAME, PinnedItem::NAME] {
         let places = used.iter().filter(|name| **name == source).count();
         if places > 0 {
             let weight = places as f32 / result.items.len() as f32;
@@ -439,10 +449,10 @@ fn main_parameters(context: &RankingContext<'_>, result: &RankingResult) -> Vec<
 /// Adds the item that explains the score. This happens only for shown items, to save work.
 fn add_explanation_item(
     sources: &[&dyn CandidateSource],
-    row: RowId,
+    index: ItemIndex,
     source_score: SourceScore,
 ) -> SourceScore {
     let source = sources.iter().find(|source| source.name() == source_score.source);
-    let explanation_item = source.and_then(|source| source.explanation_item(row));
+    let explanation_item = source.and_then(|source| source.explanation_item(index));
     SourceScore { explanation_item, ..source_score }
 }

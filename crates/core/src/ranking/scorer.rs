@@ -1,6 +1,6 @@
 //! The scorer: it combines the scores of all sources into one.
 
-use super::{Candidate, CandidateTable, RowId, SourceScore};
+use super::{Candidate, CandidateTable, ItemIndex, SourceScore};
 
 /// The weight of a source or objective.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -12,19 +12,19 @@ pub struct RankingParameter {
 
 /// Combines the scores that sources gave a candidate.
 pub trait CandidateScorer {
-    /// Returns how much a source's score adds to the combined score of a row.
-    fn contribution(&self, row: RowId, source_score: &SourceScore) -> f32;
+    /// Returns how much a source's score adds to the combined score of an item.
+    fn contribution(&self, index: ItemIndex, source_score: &SourceScore) -> f32;
 
     /// Returns the combined score. It is the sum of the contributions, so they explain the score completely.
     fn score(&self, candidate: &Candidate) -> f32 {
-        candidate.source_scores.iter().map(|score| self.contribution(candidate.row, score)).sum()
+        candidate.source_scores.iter().map(|score| self.contribution(candidate.index, score)).sum()
     }
 
     /// Returns the candidates that the slate may have, each with exactly its [`CandidateScorer::score`]. It is called
     /// first.
-    fn score_table(&self, table: &CandidateTable) -> Vec<(RowId, f32)>;
+    fn score_table(&self, table: &CandidateTable) -> Vec<(ItemIndex, f32)>;
 
-    /// Returns whether [`Self::score_table`] keeps every row, and scores it whatever the other rows are. A higher score
+    /// Returns whether [`Self::score_table`] keeps every item, and scores it whatever the other items are. A higher score
     /// of a source must never lower the result.
     fn can_score_batches(&self) -> bool {
         true
@@ -57,13 +57,13 @@ impl LinearScorer {
 }
 
 impl CandidateScorer for LinearScorer {
-    fn contribution(&self, _: RowId, source_score: &SourceScore) -> f32 {
+    fn contribution(&self, _: ItemIndex, source_score: &SourceScore) -> f32 {
         self.weigh_source(source_score.source) * source_score.score
     }
 
-    fn score_table(&self, table: &CandidateTable) -> Vec<(RowId, f32)> {
+    fn score_table(&self, table: &CandidateTable) -> Vec<(ItemIndex, f32)> {
         let sums = table.sum_scores(|source| self.weigh_source(source));
-        table.rows().iter().copied().zip(sums).collect()
+        table.indices().iter().copied().zip(sums).collect()
     }
 
     fn main_parameters(&self, used: &[&'static str]) -> Vec<RankingParameter> {

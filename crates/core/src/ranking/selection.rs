@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 
 use super::grouping::SlateGroups;
 use super::{
-    CandidateScorer, CandidateSource, CandidateTable, ItemLookup, RankingRequest, RowId, Slate,
-    compose_slate, is_row_from,
+    CandidateScorer, CandidateSource, CandidateTable, ItemIndex, ItemLookup, RankingRequest, Slate,
+    compose_slate, is_from_place,
 };
 
 /// The candidates beyond a slate that are scored in any case. A search is approximate, and so is its bound.
@@ -33,12 +33,12 @@ pub(super) fn select_slate(
     groups: Option<&SlateGroups<'_>>,
 ) -> SlateSelection {
     let RankingRequest { limit, constraints, objectives, .. } = request;
-    let copies = groups.filter(|groups| groups.has_copies(table.rows()));
+    let copies = groups.filter(|groups| groups.has_copies(table.indices()));
     let has_objectives = objectives.has_weights() || objectives.has_creator_limit();
     if scorer.can_score_batches() && !has_objectives && copies.is_none() {
         let best = select_by_score(*limit, &table, sources, scorer);
-        let rows: Vec<_> = best.slate.items.iter().map(|(row, _)| *row).collect();
-        if constraints.find_unmet(catalog, &rows).is_empty() {
+        let indices: Vec<_> = best.slate.items.iter().map(|(index, _)| *index).collect();
+        if constraints.find_unmet(catalog, &indices).is_empty() {
             return best;
         }
     }
@@ -47,7 +47,7 @@ pub(super) fn select_slate(
     if let Some(groups) = copies {
         let mut admit = groups.admit_once(&[]);
         scored.sort_unstable_by(compare_scored);
-        scored.retain(|(row, _)| admit(*row));
+        scored.retain(|(index, _)| admit(*index));
     }
     let candidate_count = scored.len();
     let shortlist = select_shortlist(request, catalog, scored);
@@ -71,8 +71,8 @@ fn select_by_score(
         if bounds.len() > batch_len {
             bounds.select_nth_unstable_by(batch_len, compare_scored);
         }
-        let rows = bounds.drain(..batch_len.min(bounds.len())).map(|(row, _)| row);
-        let mut batch = table.select_rows(rows.collect());
+        let indices = bounds.drain(..batch_len.min(bounds.len())).map(|(index, _)| index);
+        let mut batch = table.select_items(indices.collect());
         batch.replace_bounds(sources);
         items.extend(scorer.score_table(&batch));
         items.sort_unstable_by(compare_scored);
@@ -88,7 +88,7 @@ fn select_by_score(
     }
 }
 
-fn compare_scored(a: &(RowId, f32), b: &(RowId, f32)) -> Ordering {
+fn compare_scored(a: &(ItemIndex, f32), b: &(ItemIndex, f32)) -> Ordering {
     b.1.total_cmp(&a.1).then(a.0.cmp(&b.0))
 }
 
@@ -96,8 +96,8 @@ fn compare_scored(a: &(RowId, f32), b: &(RowId, f32)) -> Ordering {
 fn select_shortlist(
     request: &RankingRequest,
     catalog: &dyn ItemLookup,
-    mut scored: Vec<(RowId, f32)>,
-) -> Vec<(RowId, f32)> {
+    mut scored: Vec<(ItemIndex, f32)>,
+) -> Vec<(ItemIndex, f32)> {
     let most = request.candidates_max();
     if request.constraints.origin_quotas.0.is_empty() && scored.len() > most {
         scored.select_nth_unstable_by(most, compare_scored);
@@ -107,12 +107,13 @@ fn select_shortlist(
     if scored.len() <= most {
         return scored;
     }
-    let mut listed: BTreeSet<RowId> = scored.iter().take(most).map(|(row, _)| *row).collect();
+    let mut listed: BTreeSet<ItemIndex> =
+        scored.iter().take(most).map(|(index, _)| *index).collect();
     for (place, share) in &request.constraints.origin_quotas.0 {
-        let local = scored.iter().map(|(row, _)| *row);
-        let local = local.filter(|row| is_row_from(catalog, *row, place));
+        let local = scored.iter().map(|(index, _)| *index);
+        let local = local.filter(|index| is_from_place(catalog, *index, place));
         listed.extend(local.take(share.ceil_count(request.limit)));
     }
-    scored.retain(|(row, _)| listed.contains(row));
+    scored.retain(|(index, _)| listed.contains(index));
     scored
 }

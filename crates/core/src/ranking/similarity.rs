@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::cell::OnceCell;
 
-use super::{ItemLookup, RowId};
+use super::{ItemIndex, ItemLookup};
 use crate::math::dot;
 use crate::simd::{SimdKernel, dispatch};
 
@@ -18,8 +18,9 @@ pub(super) struct SimilarityCache<'a> {
 }
 
 impl<'a> SimilarityCache<'a> {
-    pub(super) fn new(catalog: &'a dyn ItemLookup, ranked: &[(RowId, f32)]) -> Self {
-        let embedding = |(row, _): &(RowId, f32)| catalog.embedding(*row).unwrap_or_default();
+    pub(super) fn new(catalog: &'a dyn ItemLookup, ranked: &[(ItemIndex, f32)]) -> Self {
+        let embedding =
+            |(index, _): &(ItemIndex, f32)| catalog.embedding(*index).unwrap_or_default();
         let embeddings: Vec<&[f32]> = ranked.iter().map(embedding).collect();
         let kept = embeddings.len().pow(2) <= CACHED_PRODUCTS_MAX;
         let dot_products = if kept { vec![OnceCell::new(); embeddings.len()] } else { Vec::new() };

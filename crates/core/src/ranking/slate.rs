@@ -1,15 +1,15 @@
 //! The slate: the finished list of items, chosen so that it reaches the packs' minimums.
 
 use super::objectives::{ActiveObjectives, ObjectiveScorer, PartialSlate};
-use super::{ItemLookup, ObjectiveContext, RowId, SlateConstraints, UnmetConstraint};
+use super::{ItemIndex, ItemLookup, ObjectiveContext, SlateConstraints, UnmetConstraint};
 use crate::ranking::constraints::{RemainingQuotas, usize_to_f32};
 use crate::ranking::similarity::SimilarityCache;
 
 /// The chosen items, in the order in which they are shown.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Slate {
-    /// The row and score of each item, best first.
-    pub items: Vec<(RowId, f32)>,
+    /// The item and score of each item, best first.
+    pub items: Vec<(ItemIndex, f32)>,
     /// The minimums that the slate misses.
     pub unmet_constraints: Vec<UnmetConstraint>,
 }
@@ -24,7 +24,7 @@ const BISECTION_STEPS: u32 = 6;
 /// With them, the items stay in the order of their value at each place.
 pub fn compose_slate(
     catalog: &dyn ItemLookup,
-    ranked: &[(RowId, f32)],
+    ranked: &[(ItemIndex, f32)],
     limit: usize,
     constraints: &SlateConstraints,
     objectives: &ObjectiveContext,
@@ -34,7 +34,7 @@ pub fn compose_slate(
     let similarity = SimilarityCache::new(catalog, ranked);
     let quota = RemainingQuotas::new(&constraints.origin_quotas, limit);
     let has_quota: Vec<bool> =
-        ranked.iter().map(|(row, _)| quota.has_quota_for(catalog, *row)).collect();
+        ranked.iter().map(|(index, _)| quota.has_quota_for(catalog, *index)).collect();
     let objective_scorer = &objective_scorer;
     let similarity = &similarity;
     let has_quota = has_quota.as_slice();
@@ -70,7 +70,7 @@ pub fn compose_slate(
 /// Builds one slate by greedy choice.
 struct SlateBuilder<'a> {
     shelf: &'a dyn ItemLookup,
-    ranked: &'a [(RowId, f32)],
+    ranked: &'a [(ItemIndex, f32)],
     limit: usize,
     constraints: &'a SlateConstraints,
     similarity: &'a SimilarityCache<'a>,
@@ -84,15 +84,15 @@ struct SlateBuilder<'a> {
 impl SlateBuilder<'_> {
     fn build_slate(&self) -> Slate {
         let items = self.search_tradeoff();
-        let rows: Vec<RowId> = items.iter().map(|(row, _)| *row).collect();
+        let indices: Vec<ItemIndex> = items.iter().map(|(index, _)| *index).collect();
         // INVARIANT: the constraints are checked on the finished slate, however it was chosen.
-        let unmet = self.constraints.find_unmet(self.shelf, &rows);
+        let unmet = self.constraints.find_unmet(self.shelf, &indices);
         Slate { items, unmet_constraints: unmet }
     }
 
     /// Returns the slate with the smallest trade-off that is diverse enough. If none is, returns the most diverse one
     /// tried.
-    fn search_tradeoff(&self) -> Vec<(RowId, f32)> {
+    fn search_tradeoff(&self) -> Vec<(ItemIndex, f32)> {
         let plain = self.build_with_tradeoff(0.0);
         if plain.1 >= self.constraints.diversity {
             return plain.0;
@@ -117,9 +117,9 @@ impl SlateBuilder<'_> {
     /// Each step takes the item with the highest `(1 - trade) * value + trade * mean distance to the chosen items`.
     ///
     /// The value is the item's relevance, unless objectives change it.
-    fn build_with_tradeoff(&self, trade: f32) -> (Vec<(RowId, f32)>, f32) {
+    fn build_with_tradeoff(&self, trade: f32) -> (Vec<(ItemIndex, f32)>, f32) {
         let mut left: Vec<usize> = (0..self.ranked.len()).collect();
-        let mut chosen: Vec<(RowId, f32)> = Vec::with_capacity(self.limit);
+        let mut chosen: Vec<(ItemIndex, f32)> = Vec::with_capacity(self.limit);
         let mut similarity_sums = vec![0.0; left.len()];
         let mut quota = RemainingQuotas::new(&self.constraints.origin_quotas, self.limit);
         let mut partial_slate = PartialSlate::new(self.objective_scorer, self.active_objectives);
@@ -141,14 +141,14 @@ impl SlateBuilder<'_> {
                 }
             }
             quota = quota.after_adding(self.shelf, item.0);
-            partial_slate.add_row(item.0);
+            partial_slate.add_item(item.0);
             chosen.push(item);
         }
         if self.active_objectives != ActiveObjectives::All {
             chosen.sort_by(|a, b| b.1.total_cmp(&a.1).then(a.0.cmp(&b.0)));
         }
-        let rows: Vec<RowId> = chosen.iter().map(|(row, _)| *row).collect();
-        let reached = self.constraints.measure_diversity(self.shelf, &rows);
+        let indices: Vec<ItemIndex> = chosen.iter().map(|(index, _)| *index).collect();
+        let reached = self.constraints.measure_diversity(self.shelf, &indices);
         (chosen, reached)
     }
 
@@ -162,16 +162,16 @@ impl SlateBuilder<'_> {
             return (!left.is_empty()).then_some(0);
         }
         let key = |&place: &usize| {
-            let (row, score) = self.ranked[place];
+            let (index, score) = self.ranked[place];
             // An item from a place without a quota fills none.
             let local = due && self.has_quota[place];
-            let gain = if local { quota.quota_gain(self.shelf, row) } else { 0 };
+            let gain = if local { quota.quota_gain(self.shelf, index) } else { 0 };
             let similarity = state.similarity_sums[place];
             let distance = (1.0 - similarity / usize_to_f32(state.chosen_count.max(1))) / 2.0;
             (
                 gain,
-                state.partial_slate.has_creator_room(row),
-                self.item_value(row, score, distance, state, trade),
+                state.partial_slate.has_creator_room(index),
+                self.item_value(index, score, distance, state, trade),
             )
         };
         let keys = left.iter().map(key).zip(0..);
@@ -184,13 +184,13 @@ impl SlateBuilder<'_> {
 
     fn item_value(
         &self,
-        row: RowId,
+        index: ItemIndex,
         score: f32,
         distance: f32,
         state: &BuildState<'_>,
         trade: f32,
     ) -> f64 {
-        if let Some(value) = state.partial_slate.marginal_value(row, score) {
+        if let Some(value) = state.partial_slate.marginal_value(index, score) {
             return f64::from(1.0 - trade) * value + f64::from(trade * distance);
         }
         let score_max = self.ranked.first().map_or(1.0, |(_, score)| score.max(f32::MIN_POSITIVE));

@@ -21,8 +21,8 @@ struct Few {
     items: Vec<(ItemMetadata, Vec<f32>)>,
 }
 
-fn item(row: usize) -> ItemMetadata {
-    ItemMetadata::new(ItemId::new(format!("item-{row}")).unwrap())
+fn item(index: usize) -> ItemMetadata {
+    ItemMetadata::new(ItemId::new(format!("item-{index}")).unwrap())
 }
 
 impl Few {
@@ -31,7 +31,7 @@ impl Few {
             let length = vector.iter().map(|x| x * x).sum::<f32>().sqrt();
             if length > 0.0 { vector.iter().map(|x| x / length).collect() } else { Vec::new() }
         };
-        let items = vectors.into_iter().enumerate().map(|(row, v)| (item(row), unit(v)));
+        let items = vectors.into_iter().enumerate().map(|(index, v)| (item(index), unit(v)));
         Self { items: items.collect() }
     }
 
@@ -43,8 +43,8 @@ impl Few {
     }
 
     /// Compares `place` with the prefixes of the item's origin, cut at `-`. This is the definition.
-    fn is_from(&self, row: RowId, place: &str) -> bool {
-        let origin = self.items[row as usize].0.origin.clone().unwrap();
+    fn is_from(&self, index: ItemIndex, place: &str) -> bool {
+        let origin = self.items[index as usize].0.origin.clone().unwrap();
         let origin: crate::ids::Jurisdiction = origin.parse().unwrap();
         origin.prefixes().any(|prefix| prefix == place)
     }
@@ -55,29 +55,29 @@ impl Few {
 }
 
 impl ItemLookup for Few {
-    fn count_creator_rows(&self, creator: &str) -> usize {
+    fn count_creator_items(&self, creator: &str) -> usize {
         self.items.iter().filter(|(item, _)| item.creator.as_deref() == Some(creator)).count()
     }
 
-    fn metadata(&self, row: RowId) -> Option<&ItemMetadata> {
-        self.items.get(row as usize).map(|(metadata, _)| metadata)
+    fn metadata(&self, index: ItemIndex) -> Option<&ItemMetadata> {
+        self.items.get(index as usize).map(|(metadata, _)| metadata)
     }
 
-    fn vector(&self, row: RowId) -> Option<&[f32]> {
-        self.items.get(row as usize).map(|(_, v)| v.as_slice()).filter(|v| !v.is_empty())
+    fn vector(&self, index: ItemIndex) -> Option<&[f32]> {
+        self.items.get(index as usize).map(|(_, v)| v.as_slice()).filter(|v| !v.is_empty())
     }
 }
 
-/// A source that brings the rows it was given, even if they don't pass the filters.
+/// A source that brings the items it was given, even if they don't pass the filters.
 struct Given {
     name: &'static str,
     needs: Vec<Signal>,
-    brings: Result<Vec<(RowId, f32)>, &'static str>,
+    brings: Result<Vec<(ItemIndex, f32)>, &'static str>,
     asked: Cell<u32>,
 }
 
 impl Given {
-    fn new(name: &'static str, needs: &[Signal], brings: &[(RowId, f32)]) -> Self {
+    fn new(name: &'static str, needs: &[Signal], brings: &[(ItemIndex, f32)]) -> Self {
         Self { name, needs: needs.to_vec(), brings: Ok(brings.to_vec()), asked: Cell::new(0) }
     }
 }
@@ -94,26 +94,26 @@ impl CandidateSource for &Given {
     fn find_candidates(
         &self,
         _: usize,
-        _: &RowFilter<'_>,
-    ) -> Result<Vec<(RowId, SourceScore)>, SourceError> {
+        _: &ItemFilter<'_>,
+    ) -> Result<Vec<(ItemIndex, SourceScore)>, SourceError> {
         self.asked.set(self.asked.get() + 1);
-        let rows = self.brings.clone();
-        let rows = rows
+        let indices = self.brings.clone();
+        let indices = indices
             .map_err(|reason| SourceError { source_name: self.name, reason: reason.to_owned() })?;
         let source_score =
             |score| SourceScore { source: self.name, signal: None, score, explanation_item: None };
-        Ok(rows.into_iter().map(|(row, score)| (row, source_score(score))).collect())
+        Ok(indices.into_iter().map(|(index, score)| (index, source_score(score))).collect())
     }
 }
 
-/// Returns the given number of rows that pass the check, with their scores.
-type Bring = dyn Fn(usize, &dyn Fn(RowId) -> bool) -> Vec<(RowId, f32)>;
+/// Returns the given number of items that pass the check, with their scores.
+type Bring = dyn Fn(usize, &dyn Fn(ItemIndex) -> bool) -> Vec<(ItemIndex, f32)>;
 
 /// A source named `a` that computes its candidates, scores and explanations with closures.
 struct Making<'b> {
     bring: &'b Bring,
-    opinion: fn(RowId) -> Option<f32>,
-    reason: fn(RowId) -> Option<RowId>,
+    opinion: fn(ItemIndex) -> Option<f32>,
+    reason: fn(ItemIndex) -> Option<ItemIndex>,
 }
 
 impl Making<'_> {
@@ -134,18 +134,18 @@ impl CandidateSource for Making<'_> {
     fn find_candidates(
         &self,
         wanted: usize,
-        filter: &RowFilter<'_>,
-    ) -> Result<Vec<(RowId, SourceScore)>, SourceError> {
-        let rows = (self.bring)(wanted, &|row| filter.allows(row)).into_iter();
-        Ok(rows.map(|(row, score)| (row, Self::part(score))).collect())
+        filter: &ItemFilter<'_>,
+    ) -> Result<Vec<(ItemIndex, SourceScore)>, SourceError> {
+        let indices = (self.bring)(wanted, &|index| filter.allows(index)).into_iter();
+        Ok(indices.map(|(index, score)| (index, Self::part(score))).collect())
     }
 
-    fn score(&self, row: RowId) -> Option<SourceScore> {
-        (self.opinion)(row).map(Self::part)
+    fn score(&self, index: ItemIndex) -> Option<SourceScore> {
+        (self.opinion)(index).map(Self::part)
     }
 
-    fn explanation_item(&self, row: RowId) -> Option<RowId> {
-        (self.reason)(row)
+    fn explanation_item(&self, index: ItemIndex) -> Option<ItemIndex> {
+        (self.reason)(index)
     }
 }
 
@@ -179,8 +179,8 @@ fn ranked(
     rank_items(request, &sources, filters, &scorer(), catalog)
 }
 
-fn rows(result: &RankingResult) -> Vec<RowId> {
-    result.items.iter().map(|item| item.row).collect()
+fn indices(result: &RankingResult) -> Vec<ItemIndex> {
+    result.items.iter().map(|item| item.index).collect()
 }
 
 /// Checks whether the filter keeps an item that `change` has modified. `kept` is the expected result.
@@ -188,7 +188,7 @@ fn check(filter: &dyn CandidateFilter, change: impl FnOnce(&mut ItemMetadata), k
     let mut metadata = item(7);
     change(&mut metadata);
     assert_eq!(filter.is_allowed(7, &metadata), kept, "{}: {metadata:?}", filter.name());
-    let short_verdict = metadata.open_since().and_then(|at| filter.is_open_row_allowed(7, at));
+    let short_verdict = metadata.open_since().and_then(|at| filter.is_open_item_allowed(7, at));
     assert_ne!(short_verdict, Some(!kept), "{}: {metadata:?}", filter.name());
 }
 
@@ -203,8 +203,8 @@ fn filters_drop_what_they_name() {
     let age = MinAgeFilter { age: 13 };
     check(&age, |item| item.min_age = 13, true);
     check(&age, |item| item.min_age = 14, false);
-    check(&ExcludedRowsFilter { reason: "seen", rows: RowSet::from_iter([7]) }, |_| {}, false);
-    check(&ExcludedRowsFilter { reason: "seen", rows: RowSet::from_iter([8]) }, |_| {}, true);
+    check(&ExcludedItemsFilter { reason: "seen", indices: ItemSet::from_iter([7]) }, |_| {}, false);
+    check(&ExcludedItemsFilter { reason: "seen", indices: ItemSet::from_iter([8]) }, |_| {}, true);
 }
 
 #[test]
@@ -246,7 +246,7 @@ fn a_source_without_its_signals_is_not_even_asked() {
     let free = Given::new("a", &[], &[(0, 0.5)]);
     let behaviour = Given::new("b", &[Signal::Behavior, Signal::Aggregate], &[(1, 1.0)]);
     let ranking = ranked(&rules(&[Signal::Behavior], 10), &[&free, &behaviour], &[], &catalog);
-    assert_eq!((rows(&ranking), ranking.queried_sources), (vec![0], vec!["a"]));
+    assert_eq!((indices(&ranking), ranking.queried_sources), (vec![0], vec!["a"]));
     assert_eq!(behaviour.asked.get(), 0);
     let ranking = ranked(
         &rules(&[Signal::Behavior, Signal::Aggregate], 10),
@@ -254,7 +254,7 @@ fn a_source_without_its_signals_is_not_even_asked() {
         &[],
         &catalog,
     );
-    assert_eq!(rows(&ranking).len(), 2);
+    assert_eq!(indices(&ranking).len(), 2);
 }
 
 #[test]
@@ -264,10 +264,10 @@ fn a_source_that_forgets_the_filters_does_not_get_past_them() {
     let careless = Given::new("a", &[], &[(0, 0.9), (1, 0.8), (2, 0.7), (99, 1.0)]);
     let filters: Vec<Box<dyn CandidateFilter>> = vec![
         Box::new(UnavailableFilter),
-        Box::new(ExcludedRowsFilter { reason: "seen", rows: RowSet::from_iter([2]) }),
+        Box::new(ExcludedItemsFilter { reason: "seen", indices: ItemSet::from_iter([2]) }),
     ];
     let ranking = ranked(&rules(&[], 10), &[&careless], &filters, &catalog);
-    assert_eq!(rows(&ranking), [0], "hidden, seen and deleted rows are gone");
+    assert_eq!(indices(&ranking), [0], "hidden, seen and deleted items are gone");
 }
 
 #[test]
@@ -276,7 +276,7 @@ fn a_source_that_fails_is_told_and_the_others_answer() {
     let broken = Given { brings: Err("no index"), ..Given::new("a", &[], &[]) };
     let whole = Given::new("b", &[], &[(1, 1.0)]);
     let ranking = ranked(&rules(&[], 10), &[&broken, &whole], &[], &catalog);
-    assert_eq!(rows(&ranking), [1]);
+    assert_eq!(indices(&ranking), [1]);
     assert_eq!(ranking.failures.len(), 1);
     assert_eq!(ranking.failures[0].to_string(), "source a failed: no index");
 }
@@ -288,7 +288,7 @@ fn an_explanation_adds_up_to_the_score() {
     let other = Given::new("b", &[], &[(0, 1.0), (2, 0.5)]);
     let unknown = Given::new("c", &[], &[(2, 1.0)]);
     let ranking = ranked(&rules(&[], 10), &[&one, &other, &unknown], &[], &catalog);
-    let scores: Vec<(RowId, f32)> = ranking.items.iter().map(|i| (i.row, i.score)).collect();
+    let scores: Vec<(ItemIndex, f32)> = ranking.items.iter().map(|i| (i.index, i.score)).collect();
     assert_eq!(scores, [(0, 0.75), (1, 0.5), (2, 0.25)]);
     for item in &ranking.items {
         assert_eq!(item.contributions.iter().map(|(_, share)| share).sum::<f32>(), item.score);
@@ -298,16 +298,16 @@ fn an_explanation_adds_up_to_the_score() {
 
 /// Each source also scores the candidates of the others. Explanations are looked up only for shown items.
 #[test]
-fn a_score_does_not_depend_on_who_brought_the_row() {
+fn a_score_does_not_depend_on_who_brought_the_item() {
     let catalog = Few::plain(3);
-    let opinion = |row| (row == 1).then_some(0.9);
-    let one = Making { bring: &|_, _| vec![(0, 1.0)], opinion, reason: |row| Some(row + 10) };
+    let opinion = |index| (index == 1).then_some(0.9);
+    let one = Making { bring: &|_, _| vec![(0, 1.0)], opinion, reason: |index| Some(index + 10) };
     let other = Given::new("b", &[], &[(0, 0.5), (1, 1.0), (2, 1.0)]);
     let sources: [Box<dyn CandidateSource + '_>; 2] = [Box::new(one), Box::new(&other)];
     let ranking = rank_items(&rules(&[], 10), &sources, &[], &scorer(), &catalog);
-    let scores: Vec<(RowId, f32)> = ranking.items.iter().map(|i| (i.row, i.score)).collect();
+    let scores: Vec<(ItemIndex, f32)> = ranking.items.iter().map(|i| (i.index, i.score)).collect();
     assert_eq!(scores, [(1, 1.4), (0, 1.25), (2, 0.5)]);
-    let by: Vec<Option<RowId>> = ranking
+    let by: Vec<Option<ItemIndex>> = ranking
         .items
         .iter()
         .map(|item| item.contributions.first().unwrap().0.explanation_item)
@@ -322,9 +322,9 @@ fn a_score_does_not_depend_on_who_brought_the_row() {
 fn what_a_floor_wants_is_looked_for_beyond_the_candidates() {
     let mut catalog = Few::plain(300);
     catalog.items[290].0.origin = Some("EU-PT".into());
-    let bring = |wanted: usize, keep: &dyn Fn(RowId) -> bool| {
-        let rows = (0..300).filter(|row| keep(*row)).take(wanted);
-        rows.map(|row| (row, 1.0 / (row + 1) as f32)).collect::<Vec<(RowId, f32)>>()
+    let bring = |wanted: usize, keep: &dyn Fn(ItemIndex) -> bool| {
+        let indices = (0..300).filter(|index| keep(*index)).take(wanted);
+        indices.map(|index| (index, 1.0 / (index + 1) as f32)).collect::<Vec<(ItemIndex, f32)>>()
     };
     let falling = Making { bring: &bring, opinion: |_| None, reason: |_| None };
     let quotas = OriginQuotas([(Box::from("EU"), Ratio::new(0.2).unwrap())].into());
@@ -334,7 +334,7 @@ fn what_a_floor_wants_is_looked_for_beyond_the_candidates() {
     };
     let sources: [Box<dyn CandidateSource + '_>; 1] = [Box::new(falling)];
     let ranking = rank_items(&request, &sources, &[], &scorer(), &catalog);
-    assert_eq!((rows(&ranking), ranking.unmet_constraints), (vec![0, 1, 2, 3, 290], Vec::new()));
+    assert_eq!((indices(&ranking), ranking.unmet_constraints), (vec![0, 1, 2, 3, 290], Vec::new()));
     let request = RankingRequest { limit: 6, ..request };
     let ranking = rank_items(&request, &sources, &[], &scorer(), &catalog);
     let short = UnmetConstraint::Origin { place: "EU".into(), wanted: 0.2, reached: 1.0 / 6.0 };
@@ -351,14 +351,14 @@ fn the_main_parameters_are_the_weights_of_what_was_used() {
 }
 
 /// Computes the intra-list diversity pair by pair, as defined.
-fn by_pairs(catalog: &Few, rows: &[RowId]) -> f64 {
-    let cosine = |a: RowId, b: RowId| match (catalog.vector(a), catalog.vector(b)) {
+fn by_pairs(catalog: &Few, indices: &[ItemIndex]) -> f64 {
+    let cosine = |a: ItemIndex, b: ItemIndex| match (catalog.vector(a), catalog.vector(b)) {
         (Some(a), Some(b)) => a.iter().zip(b).map(|(x, y)| f64::from(x * y)).sum::<f64>(),
         _ => 0.0,
     };
     let mut pairs = Vec::new();
-    for (at, &a) in rows.iter().enumerate() {
-        pairs.extend(rows.iter().skip(at + 1).map(|&b| (1.0 - cosine(a, b)) / 2.0));
+    for (at, &a) in indices.iter().enumerate() {
+        pairs.extend(indices.iter().skip(at + 1).map(|&b| (1.0 - cosine(a, b)) / 2.0));
     }
     if pairs.is_empty() { 1.0 } else { pairs.iter().sum::<f64>() / pairs.len() as f64 }
 }
@@ -384,9 +384,9 @@ proptest! {
     #[test]
     fn diversity_is_the_mean_over_pairs(vectors in vectors()) {
         let catalog = Few::of(vectors);
-        let rows: Vec<RowId> = (0..).take(catalog.items.len()).collect();
+        let indices: Vec<ItemIndex> = (0..).take(catalog.items.len()).collect();
         prop_assert!(
-            (f64::from(intra_list_diversity(&catalog, &rows)) - by_pairs(&catalog, &rows)).abs()
+            (f64::from(intra_list_diversity(&catalog, &indices)) - by_pairs(&catalog, &indices)).abs()
                 < 1e-4
         );
     }
@@ -400,31 +400,31 @@ proptest! {
         diversity in 0.0_f32..0.9,
     ) {
         let catalog = Few::of(vectors).from(&origins);
-        let falling: Vec<(RowId, f32)> = (0..)
+        let falling: Vec<(ItemIndex, f32)> = (0..)
             .take(catalog.items.len())
-            .map(|row: RowId| (row, 1.0 / (row + 1) as f32))
+            .map(|index: ItemIndex| (index, 1.0 / (index + 1) as f32))
             .collect();
         let constraints = SlateConstraints { diversity, origin_quotas: quotas };
         let slate =
             compose_slate(&catalog, &falling, limit, &constraints, &ObjectiveContext::default());
-        let rows: Vec<RowId> = slate.items.iter().map(|(row, _)| *row).collect();
-        prop_assert_eq!(rows.len(), limit.min(falling.len()));
+        let indices: Vec<ItemIndex> = slate.items.iter().map(|(index, _)| *index).collect();
+        prop_assert_eq!(indices.len(), limit.min(falling.len()));
         prop_assert!(slate.items.iter().all(|item| falling.contains(item)));
-        let distinct: std::collections::BTreeSet<_> = rows.iter().collect();
-        prop_assert_eq!(distinct.len(), rows.len());
+        let distinct: std::collections::BTreeSet<_> = indices.iter().collect();
+        prop_assert_eq!(distinct.len(), indices.len());
         let mut short = Vec::new();
-        let reached = intra_list_diversity(&catalog, &rows);
+        let reached = intra_list_diversity(&catalog, &indices);
         if reached < diversity {
             short.push(UnmetConstraint::Diversity { wanted: diversity, reached });
         }
         let wanted: usize =
-            constraints.origin_quotas.0.values().map(|share| share.ceil_count(rows.len())).sum();
+            constraints.origin_quotas.0.values().map(|share| share.ceil_count(indices.len())).sum();
         for (place, share) in &constraints.origin_quotas.0 {
-            let local = rows.iter().filter(|row| catalog.is_from(**row, place)).count();
-            let there = falling.iter().filter(|(row, _)| catalog.is_from(*row, place)).count();
-            let part = local as f32 / rows.len().max(1) as f32;
-            if local < share.ceil_count(rows.len()) {
-                let all = local == there || wanted > rows.len();
+            let local = indices.iter().filter(|index| catalog.is_from(**index, place)).count();
+            let there = falling.iter().filter(|(index, _)| catalog.is_from(*index, place)).count();
+            let part = local as f32 / indices.len().max(1) as f32;
+            if local < share.ceil_count(indices.len()) {
+                let all = local == there || wanted > indices.len();
                 prop_assert!(all, "{local} of {there} from {place} are shown");
                 let wanted = share.get();
                 short.push(UnmetConstraint::Origin { place: place.clone(), wanted, reached: part });
@@ -436,7 +436,7 @@ proptest! {
     #[test]
     fn without_a_floor_the_best_come_first(scores in vec(0.0_f32..1.0, 1..60), limit in 1_usize..30) {
         let catalog = Few::plain(scores.len());
-        let brought: Vec<(RowId, f32)> = (0..).zip(scores.iter().copied()).collect();
+        let brought: Vec<(ItemIndex, f32)> = (0..).zip(scores.iter().copied()).collect();
         let source = Given::new("a", &[], &brought);
         let ranking = ranked(&rules(&[], limit), &[&source], &[], &catalog);
         prop_assert!(ranking.items.is_sorted_by(|a, b| a.score >= b.score));

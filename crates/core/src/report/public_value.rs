@@ -1,7 +1,7 @@
 //! The public value of a list, and the gaps in it between groups of users.
 
 use super::position_to_attention;
-use crate::ranking::{ItemLookup, RowId, intra_list_diversity, is_row_from};
+use crate::ranking::{ItemIndex, ItemLookup, intra_list_diversity, is_from_place};
 
 /// A creator with at most this many items in the catalog is small.
 const SMALL_CREATOR_ITEMS_MAX: usize = 5;
@@ -39,9 +39,9 @@ impl ListMeasure {
 /// Measures a list, in the order of [`ListMeasure::ALL`]. Returns `None` for fewer than two items.
 pub fn measure_list(
     catalog: &dyn ItemLookup,
-    rows: &[RowId],
+    rows: &[ItemIndex],
     country: &str,
-    share_of: impl Fn(RowId) -> f64,
+    share_of: impl Fn(ItemIndex) -> f64,
 ) -> Option<[f64; 4]> {
     if rows.len() < 2 {
         return None;
@@ -53,11 +53,11 @@ pub fn measure_list(
     for (position, row) in (1_u32..).zip(rows) {
         let weight = position_to_attention(position);
         let creator = catalog.metadata(*row).and_then(|item| item.creator.as_deref());
-        let items = creator.map(|name| catalog.count_creator_rows(name));
+        let items = creator.map(|name| catalog.count_creator_items(name));
         novelty -= share_of(*row).log2();
         attention += weight;
         small += weight * f64::from(items.is_some_and(|items| items <= SMALL_CREATOR_ITEMS_MAX));
-        local += weight * f64::from(is_row_from(catalog, *row, country));
+        local += weight * f64::from(is_from_place(catalog, *row, country));
     }
     let diversity = f64::from(intra_list_diversity(catalog, rows));
     Some([diversity, novelty / rows.len() as f64, small / attention, local / attention])
@@ -128,15 +128,15 @@ mod tests {
     struct TwoItems([ItemMetadata; 2]);
 
     impl ItemLookup for TwoItems {
-        fn metadata(&self, row: RowId) -> Option<&ItemMetadata> {
+        fn metadata(&self, row: ItemIndex) -> Option<&ItemMetadata> {
             self.0.get(row as usize)
         }
 
-        fn count_creator_rows(&self, creator: &str) -> usize {
+        fn count_creator_items(&self, creator: &str) -> usize {
             creator.len()
         }
 
-        fn vector(&self, row: RowId) -> Option<&[f32]> {
+        fn vector(&self, row: ItemIndex) -> Option<&[f32]> {
             [[1.0, 0.0], [0.0, 1.0]].get(row as usize).map(|vector| &vector[..])
         }
     }

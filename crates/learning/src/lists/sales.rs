@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use bailiwick_core::policy::SupportFloor;
-use bailiwick_core::ranking::{FitScale, FitScales};
+use bailiwick_core::ranking::{RelevanceScale, RelevanceScales};
 
 use super::fading::{DEFAULT_HALF_LIFE_DAYS, choose_half_life};
 use super::purchases::{Purchase, count_buyers, fade_purchase, find_newest_time, split_orders};
@@ -47,8 +47,8 @@ pub struct DomainSales {
     weight_max: f32,
     /// The recent sales for each buyer, over all items.
     shop_momentum: f32,
-    scales: Vec<FitScales>,
-    unsold_scales: FitScales,
+    scales: Vec<RelevanceScales>,
+    unsold_scales: RelevanceScales,
 }
 
 /// The customers who ordered again after a purchase, and those of them who repeated it.
@@ -138,9 +138,9 @@ impl DomainSales {
             let sales = 2.0 * (own.weight / weight_max + UNSOLD_SHARE);
             let momentum = (own.recent / shop_momentum + PRIOR_BUYERS / 2.0)
                 / (own.buyers as f32 + PRIOR_BUYERS);
-            FitScales::default()
-                .with(FitScale::Sales, sales.ln())
-                .with(FitScale::Momentum, (momentum / 2.0).ln())
+            RelevanceScales::default()
+                .with(RelevanceScale::Sales, sales.ln())
+                .with(RelevanceScale::Momentum, (momentum / 2.0).ln())
         };
         let scales = items.iter().map(to_scales).collect();
         let unsold_scales = to_scales(&ItemSales::default());
@@ -171,7 +171,7 @@ impl DomainSales {
     }
 
     /// Returns the logarithms of an item's scales. `None` stands for an item that is newer than the lists.
-    pub fn scales_of(&self, item: Option<u32>) -> FitScales {
+    pub fn scales_of(&self, item: Option<u32>) -> RelevanceScales {
         *item.and_then(|item| self.scales.get(item as usize)).unwrap_or(&self.unsold_scales)
     }
 }

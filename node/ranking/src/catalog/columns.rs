@@ -1,4 +1,4 @@
-//! The attributes of all items as columns, which turn a filter into a bitmap of rows.
+//! The attributes of all items as columns, which turn a filter into a bitmap of items.
 //!
 //! The columns stand beside the vector indexes, and not in their frozen files. So one bitmap serves the model's index,
 //! the items' index and every list, and a new price rebuilds nothing.
@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::ranking::{
-    AttributeCondition, AttributeFilter, AttributeRef, CandidateFilter, ItemLookup, ItemMetadata,
-    RowId,
+    AttributeCondition, AttributeFilter, AttributeRef, CandidateFilter, ItemIndex, ItemLookup,
+    ItemMetadata,
 };
 use parking_lot::Mutex;
 use roaring::{MultiOps as _, RoaringBitmap};
@@ -19,44 +19,44 @@ use super::number_column::NumberColumn;
 /// The most filters whose bitmaps are kept. Each change of an item checks it against all of them.
 const KEPT_FILTERS_MAX: usize = 64;
 
-/// The available rows that pass a filter.
+/// The available items that pass a filter.
 #[derive(Clone)]
-pub struct PassingRows(pub Arc<RoaringBitmap>);
+pub struct PassingItems(pub Arc<RoaringBitmap>);
 
-impl PassingRows {
-    /// Returns the number of rows.
+impl PassingItems {
+    /// Returns the number of items.
     pub fn count(&self) -> usize {
         self.0.len() as usize
     }
 
-    /// Returns whether a row passes.
-    pub fn contains(&self, row: RowId) -> bool {
-        self.0.contains(row)
+    /// Returns whether an item passes.
+    pub fn contains(&self, index: ItemIndex) -> bool {
+        self.0.contains(index)
     }
 
-    /// Returns the rows, ascending.
-    pub fn iter(&self) -> impl Iterator<Item = RowId> {
+    /// Returns the items' indices, ascending.
+    pub fn iter(&self) -> impl Iterator<Item = ItemIndex> {
         self.0.iter()
     }
 }
 
-impl FromIterator<RowId> for PassingRows {
-    fn from_iter<I: IntoIterator<Item = RowId>>(rows: I) -> Self {
-        Self(Arc::new(rows.into_iter().collect()))
+impl FromIterator<ItemIndex> for PassingItems {
+    fn from_iter<I: IntoIterator<Item = ItemIndex>>(indices: I) -> Self {
+        Self(Arc::new(indices.into_iter().collect()))
     }
 }
 
-impl CandidateFilter for PassingRows {
+impl CandidateFilter for PassingItems {
     fn name(&self) -> &'static str {
         "wanted"
     }
 
-    fn is_allowed(&self, row: RowId, _: &ItemMetadata) -> bool {
-        self.contains(row)
+    fn is_allowed(&self, index: ItemIndex, _: &ItemMetadata) -> bool {
+        self.contains(index)
     }
 
-    fn is_open_row_allowed(&self, row: RowId, _: UnixMillis) -> Option<bool> {
-        Some(self.contains(row))
+    fn is_open_item_allowed(&self, index: ItemIndex, _: UnixMillis) -> Option<bool> {
+        Some(self.contains(index))
     }
 }
 
@@ -71,34 +71,34 @@ pub struct AttributeCounts {
 
 #[derive(Default)]
 struct Column {
-    rows_by_text: HashMap<Box<str>, RoaringBitmap>,
+    items_by_text: HashMap<Box<str>, RoaringBitmap>,
     numbers: NumberColumn,
     counts: AttributeCounts,
 }
 
 impl Column {
-    fn add_value(&mut self, row: RowId, value: AttributeRef<'_>) {
+    fn add_value(&mut self, index: ItemIndex, value: AttributeRef<'_>) {
         self.counts.items += 1;
         for text in value.texts() {
-            self.rows_by_text.entry(text.into()).or_default().insert(row);
+            self.items_by_text.entry(text.into()).or_default().insert(index);
         }
         if let Some(number) = value.to_number() {
             self.counts.numbers += 1;
-            self.numbers.set_number(row, Some(number));
+            self.numbers.set_number(index, Some(number));
         }
     }
 
-    fn remove_value(&mut self, row: RowId, value: AttributeRef<'_>) {
+    fn remove_value(&mut self, index: ItemIndex, value: AttributeRef<'_>) {
         self.counts.items -= 1;
         for text in value.texts() {
-            let rows = self.rows_by_text.get_mut(&*text);
-            if rows.is_some_and(|rows| rows.remove(row) && rows.is_empty()) {
-                self.rows_by_text.remove(&*text);
+            let indices = self.items_by_text.get_mut(&*text);
+            if indices.is_some_and(|indices| indices.remove(index) && indices.is_empty()) {
+                self.items_by_text.remove(&*text);
             }
         }
         if value.to_number().is_some() {
             self.counts.numbers -= 1;
-            self.numbers.set_number(row, None);
+            self.numbers.set_number(index, None);
         }
     }
 
@@ -106,27 +106,27 @@ impl Column {
         if !condition.is_exact() {
             let is_wanted = |own: &str| texts.iter().any(|text| condition.is_match(own, text));
             return self
-                .rows_by_text
+                .items_by_text
                 .iter()
                 .filter(|(own, _)| is_wanted(own))
-                .map(|(_, rows)| rows)
+                .map(|(_, indices)| indices)
                 .union();
         }
-        texts.iter().filter_map(|text| self.rows_by_text.get(text.as_str())).union()
+        texts.iter().filter_map(|text| self.items_by_text.get(text.as_str())).union()
     }
 
-    fn retain_passing(&self, condition: &AttributeCondition, rows: &mut RoaringBitmap) {
+    fn retain_passing(&self, condition: &AttributeCondition, indices: &mut RoaringBitmap) {
         if !condition.any.is_empty() {
-            *rows &= self.find_any(condition, &condition.any);
+            *indices &= self.find_any(condition, &condition.any);
         }
         for text in condition.all.chunks(1) {
-            *rows &= self.find_any(condition, text);
+            *indices &= self.find_any(condition, text);
         }
-        *rows -= self.find_any(condition, &condition.not);
+        *indices -= self.find_any(condition, &condition.not);
         if let Some(range) = condition.range
-            && !rows.is_empty()
+            && !indices.is_empty()
         {
-            *rows &= self.numbers.find_range(range);
+            *indices &= self.numbers.find_range(range);
         }
     }
 }
@@ -136,39 +136,39 @@ impl Column {
 pub(super) struct ItemColumns {
     columns: BTreeMap<String, Column>,
     available: RoaringBitmap,
-    /// The rows whose SKUs differ. Their columns have all values, or the lowest number.
+    /// The items whose SKUs differ. Their columns have all values, or the lowest number.
     varying: RoaringBitmap,
-    kept_filters: Mutex<VecDeque<(AttributeFilter, PassingRows)>>,
+    kept_filters: Mutex<VecDeque<(AttributeFilter, PassingItems)>>,
 }
 
 impl ItemColumns {
-    /// Replaces the values of a row. `None` stands for no item.
-    pub(super) fn update_row(
+    /// Replaces the values of an item. `None` stands for no item.
+    pub(super) fn update_item(
         &mut self,
-        row: RowId,
+        index: ItemIndex,
         old: Option<&ItemMetadata>,
         new: Option<&ItemMetadata>,
     ) {
         for (name, value) in list_differences(old, new) {
             let Some(column) = self.columns.get_mut(name) else { continue };
-            column.remove_value(row, value);
+            column.remove_value(index, value);
             if column.counts.items == 0 {
                 self.columns.remove(name);
             }
         }
         for (name, value) in list_differences(new, old) {
-            self.columns.entry(name.to_owned()).or_default().add_value(row, value);
+            self.columns.entry(name.to_owned()).or_default().add_value(index, value);
         }
         let available = new.filter(|item| item.available);
-        set_row(&mut self.available, row, available.is_some());
-        set_row(
+        set_member(&mut self.available, index, available.is_some());
+        set_member(
             &mut self.varying,
-            row,
+            index,
             available.is_some_and(|item| !item.sku_attributes.is_empty()),
         );
         for (filter, passing) in self.kept_filters.get_mut() {
-            let passes = available.is_some_and(|item| filter.is_allowed(row, item));
-            set_row(Arc::make_mut(&mut passing.0), row, passes);
+            let passes = available.is_some_and(|item| filter.is_allowed(index, item));
+            set_member(Arc::make_mut(&mut passing.0), index, passes);
         }
     }
 
@@ -176,29 +176,30 @@ impl ItemColumns {
         &self,
         filter: AttributeFilter,
         items: &dyn ItemLookup,
-    ) -> PassingRows {
-        if let Some(passing) = self.find_kept_rows(&filter) {
+    ) -> PassingItems {
+        if let Some(passing) = self.find_cached_items(&filter) {
             return passing;
         }
-        let mut rows = self.narrow_rows(self.available.clone(), filter.conditions.iter().cloned());
+        let mut indices =
+            self.narrow_items(self.available.clone(), filter.conditions.iter().cloned());
         let mut of_sku = filter.conditions.iter().filter(|condition| condition.is_about_sku());
         if of_sku.clone().count() > 1 || of_sku.any(has_minimum) {
             let doubtful =
-                self.narrow_rows(self.varying.clone(), filter.conditions.iter().map(drop_minimum));
-            rows -= &self.varying;
-            rows.extend(doubtful.iter().filter(|row| {
-                items.metadata(*row).is_some_and(|item| filter.is_allowed(*row, item))
+                self.narrow_items(self.varying.clone(), filter.conditions.iter().map(drop_minimum));
+            indices -= &self.varying;
+            indices.extend(doubtful.iter().filter(|index| {
+                items.metadata(*index).is_some_and(|item| filter.is_allowed(*index, item))
             }));
         }
-        let passing = PassingRows(Arc::new(rows));
+        let passing = PassingItems(Arc::new(indices));
         let mut kept = self.kept_filters.lock();
         kept.push_front((filter, passing.clone()));
         kept.truncate(KEPT_FILTERS_MAX);
         passing
     }
 
-    /// Returns the rows of a filter that was used lately, and marks it as the latest.
-    fn find_kept_rows(&self, filter: &AttributeFilter) -> Option<PassingRows> {
+    /// Returns the items of a filter that was used lately, and marks it as the latest.
+    fn find_cached_items(&self, filter: &AttributeFilter) -> Option<PassingItems> {
         let mut kept = self.kept_filters.lock();
         let place = kept.iter().position(|(own, _)| own == filter)?;
         let found = kept.remove(place)?;
@@ -206,9 +207,9 @@ impl ItemColumns {
         kept.front().map(|(_, passing)| passing.clone())
     }
 
-    fn narrow_rows(
+    fn narrow_items(
         &self,
-        mut rows: RoaringBitmap,
+        mut indices: RoaringBitmap,
         conditions: impl Iterator<Item = AttributeCondition>,
     ) -> RoaringBitmap {
         let none = Column::default();
@@ -216,9 +217,9 @@ impl ItemColumns {
             self.columns
                 .get(&condition.name)
                 .unwrap_or(&none)
-                .retain_passing(&condition, &mut rows);
+                .retain_passing(&condition, &mut indices);
         }
-        rows
+        indices
     }
 
     pub(super) fn count_values(&self, name: &str) -> AttributeCounts {
@@ -227,7 +228,7 @@ impl ItemColumns {
 
     /// Returns the number of different texts that items have in an attribute.
     pub(super) fn count_texts(&self, name: &str) -> usize {
-        self.columns.get(name).map_or(0, |column| column.rows_by_text.len())
+        self.columns.get(name).map_or(0, |column| column.items_by_text.len())
     }
 
     pub(super) fn list_names(&self) -> impl Iterator<Item = &str> {
@@ -255,10 +256,10 @@ fn list_differences<'a>(
     })
 }
 
-fn set_row(rows: &mut RoaringBitmap, row: RowId, is_member: bool) {
+fn set_member(indices: &mut RoaringBitmap, index: ItemIndex, is_member: bool) {
     if is_member {
-        rows.insert(row)
+        indices.insert(index)
     } else {
-        rows.remove(row)
+        indices.remove(index)
     };
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bailiwick_ann::{IndexOptions, LiveIndex};
 use bailiwick_core::ids::{ItemId, UnixMillis};
-use bailiwick_core::ranking::{ItemMetadata, RowId};
+use bailiwick_core::ranking::{ItemIndex, ItemMetadata};
 use bailiwick_learning::TextIndex;
 use bailiwick_proto::store::{
     GenerationManifest, ItemRow, NamedRowRow, PrivateAttributesRow, SpaceRow,
@@ -23,36 +23,36 @@ use super::rows;
 use super::series::SeriesIndex;
 use super::vector_mean::VectorSum;
 use super::vector_share::VectorShare;
-use super::{AttributeMask, FormerIds, RowBinding};
+use super::{AttributeMask, CatalogBinding, FormerIds};
 use crate::models::{ServedLists, ServedModel};
 
 pub(super) const NEVER_OPEN: UnixMillis = UnixMillis(i64::MAX);
 
 #[derive(Default)]
 pub(super) struct CatalogState {
-    pub(super) row_by_item: HashMap<ItemId, RowId>,
-    pub(super) row_by_sku: HashMap<ItemId, RowId>,
+    pub(super) index_by_item: HashMap<ItemId, ItemIndex>,
+    pub(super) index_by_sku: HashMap<ItemId, ItemIndex>,
     pub(super) former_ids: FormerIds,
     pub(super) entries: Vec<Option<CatalogEntry>>,
-    /// [`ItemMetadata::open_since`] of each row, with [`NEVER_OPEN`] for none.
+    /// [`ItemMetadata::open_since`] of each item, with [`NEVER_OPEN`] for none.
     pub(super) open_times: Vec<UnixMillis>,
-    /// The rows of deleted items. New items get them.
-    pub(super) free_rows: Vec<RowId>,
+    /// The indices of deleted items. New items get them.
+    pub(super) free_indices: Vec<ItemIndex>,
     pub(super) columns: ItemColumns,
     pub(super) upload_times: UploadTimes,
     /// The rows of recommendations that the operator has defined.
     pub(super) named_rows: BTreeMap<String, NamedRow>,
     pub(super) private_attributes: Vec<String>,
-    pub(super) editorial_rows: BTreeMap<(u32, ItemId), RowId>,
-    pub(super) newest_rows: BTreeSet<DatedRow>,
-    pub(super) rows_by_category: HashMap<String, BTreeSet<DatedRow>>,
-    pub(super) rows_by_creator: HashMap<String, BTreeSet<DatedRow>>,
+    pub(super) editorial_items: BTreeMap<(u32, ItemId), ItemIndex>,
+    pub(super) newest_items: BTreeSet<DatedItem>,
+    pub(super) items_by_category: HashMap<String, BTreeSet<DatedItem>>,
+    pub(super) items_by_creator: HashMap<String, BTreeSet<DatedItem>>,
     pub(super) series: SeriesIndex,
-    /// The number of rows by origin.
+    /// The number of items by origin.
     pub(super) origin_counts: BTreeMap<String, usize>,
-    pub(super) item_index: Option<Arc<LiveIndex>>,
+    pub(super) vector_index: Option<Arc<LiveIndex>>,
     /// The vectors whose length is not the index's. They count again if the catalog returns to it.
-    pub(super) idle_vectors: BTreeMap<RowId, Box<[f32]>>,
+    pub(super) idle_vectors: BTreeMap<ItemIndex, Box<[f32]>>,
     /// The latest generation of the index that the group has published.
     pub(super) published_generation: Option<Arc<GenerationManifest>>,
     pub(super) vector_sum: VectorSum,
@@ -60,19 +60,19 @@ pub(super) struct CatalogState {
     /// Rises with each item or vector that is stored or removed.
     pub(super) change_count: usize,
     pub(super) texts: TextIndex,
-    pub(super) model: Option<RowBinding<ServedModel>>,
-    pub(super) lists: Option<RowBinding<ServedLists>>,
+    pub(super) model: Option<CatalogBinding<ServedModel>>,
+    pub(super) lists: Option<CatalogBinding<ServedLists>>,
     pub(super) applied_index: u64,
     /// Rises with each change of items, model or lists.
     pub(super) revision: u64,
     pub(super) item_count: usize,
 }
 
-/// A row in the order of publication, the latest first. A hash orders the rows of one date, and not their ids.
-pub(super) type DatedRow = (Reverse<UnixMillis>, u64, RowId);
+/// An item in the order of publication, the latest first. A hash orders the items of one date, and not their ids.
+pub(super) type DatedItem = (Reverse<UnixMillis>, u64, ItemIndex);
 
-pub(super) fn date_row(metadata: &ItemMetadata, row: RowId) -> DatedRow {
-    (Reverse(metadata.published.unwrap_or_default()), metadata.id.stable_hash(), row)
+pub(super) fn date_item(metadata: &ItemMetadata, index: ItemIndex) -> DatedItem {
+    (Reverse(metadata.published.unwrap_or_default()), metadata.id.stable_hash(), index)
 }
 
 pub(super) struct CatalogEntry {
@@ -84,7 +84,7 @@ pub(super) struct CatalogEntry {
 }
 
 impl CatalogState {
-    /// Returns the number of rows from a place or from a part of it.
+    /// Returns the number of items from a place or from a part of it.
     pub(super) fn count_from_origin(&self, place: &str) -> usize {
         let within = self.origin_counts.range(place.to_owned()..);
         let within = within.take_while(|(origin, _)| origin.starts_with(place));
@@ -132,11 +132,11 @@ impl CatalogState {
         }
     }
 
-    /// Ends a series of changes. If former ids were among them, the model and the lists find their rows again.
+    /// Ends a series of changes. If former ids were among them, the model and the lists are bound to the catalog again.
     pub(super) fn resolve_former_ids(&mut self) {
         if self.former_ids.resolve_chains() {
-            self.model = self.model.as_ref().map(|model| RowBinding::new(model.shared(), self));
-            self.lists = self.lists.as_ref().map(|lists| RowBinding::new(lists.shared(), self));
+            self.model = self.model.as_ref().map(|model| CatalogBinding::new(model.shared(), self));
+            self.lists = self.lists.as_ref().map(|lists| CatalogBinding::new(lists.shared(), self));
         }
     }
 
@@ -158,7 +158,7 @@ impl CatalogState {
 
     pub(super) fn open_vector_space(&mut self, row: SpaceRow) {
         let dimensions = usize::try_from(row.dimensions).unwrap_or_default();
-        if self.item_index.as_ref().is_some_and(|index| index.space().dimensions == dimensions) {
+        if self.vector_index.as_ref().is_some_and(|index| index.space().dimensions == dimensions) {
             return;
         }
         // A committed vector can't be refused, however far an upload is ahead of the merges.
@@ -172,7 +172,7 @@ impl CatalogState {
 
     /// Fills a new index with the vectors that have its length.
     fn replace_index(&mut self, index: LiveIndex) {
-        self.item_index = Some(Arc::new(index));
+        self.vector_index = Some(Arc::new(index));
         self.vector_sum = VectorSum::default();
         self.change_count += self.item_count;
         let mut vectors = std::mem::take(&mut self.idle_vectors);
@@ -189,7 +189,7 @@ impl CatalogState {
 
     pub(super) fn put_item(&mut self, row: ItemRow) {
         let Some(metadata) = rows::row_to_metadata(&row) else { return };
-        let at = self.get_or_assign_row(&metadata.id);
+        let at = self.get_or_assign_index(&metadata.id);
         let old = self.entries.get_mut(at as usize).and_then(Option::take);
         self.item_count += usize::from(old.is_none());
         self.update_lookups(at, old.as_ref().map(|old| &old.metadata), Some(&metadata));
@@ -212,12 +212,12 @@ impl CatalogState {
 
     fn update_lookups(
         &mut self,
-        at: RowId,
+        at: ItemIndex,
         old: Option<&ItemMetadata>,
         new: Option<&ItemMetadata>,
     ) {
         self.change_count += 1;
-        self.columns.update_row(at, old, new);
+        self.columns.update_item(at, old, new);
         self.open_times.resize(self.entries.len(), NEVER_OPEN);
         if let Some(time) = self.open_times.get_mut(at as usize) {
             *time = new.and_then(ItemMetadata::open_since).unwrap_or(NEVER_OPEN);
@@ -235,28 +235,28 @@ impl CatalogState {
         self.texts.set_item(at, new.map(|item| mask.mask_texts(item)).as_deref());
     }
 
-    fn update_skus(&mut self, at: RowId, old: &[ItemId], new: &[ItemId]) {
+    fn update_skus(&mut self, at: ItemIndex, old: &[ItemId], new: &[ItemId]) {
         if old == new {
             return;
         }
         // The item that took over a SKU may have been applied first.
         for sku in old {
-            if self.row_by_sku.get(sku) == Some(&at) {
-                self.row_by_sku.remove(sku);
+            if self.index_by_sku.get(sku) == Some(&at) {
+                self.index_by_sku.remove(sku);
             }
         }
-        self.row_by_sku.extend(new.iter().map(|sku| (sku.clone(), at)));
+        self.index_by_sku.extend(new.iter().map(|sku| (sku.clone(), at)));
     }
 
-    fn forget_vector(&mut self, at: RowId, old: Option<CatalogEntry>) {
+    fn forget_vector(&mut self, at: ItemIndex, old: Option<CatalogEntry>) {
         self.idle_vectors.remove(&at);
         if let Some(vector) = &old.and_then(|old| old.vector) {
             self.vector_sum.add(vector, -1.0);
         }
     }
 
-    fn put_vector(&mut self, at: RowId, vector: &[f32]) -> Option<Box<[f32]>> {
-        let index = self.item_index.as_ref()?;
+    fn put_vector(&mut self, at: ItemIndex, vector: &[f32]) -> Option<Box<[f32]>> {
+        let index = self.vector_index.as_ref()?;
         if vector.len() != index.space().dimensions {
             self.idle_vectors.extend((!vector.is_empty()).then(|| (at, vector.into())));
             index.remove(at);
@@ -277,53 +277,53 @@ impl CatalogState {
         }
     }
 
-    /// Returns the row of an item, or a free row if it has none.
-    fn get_or_assign_row(&mut self, item: &ItemId) -> RowId {
-        if let Some(&row) = self.row_by_item.get(item) {
-            return row;
+    /// Returns the index of an item, or a free index if it has none.
+    fn get_or_assign_index(&mut self, item: &ItemId) -> ItemIndex {
+        if let Some(&index) = self.index_by_item.get(item) {
+            return index;
         }
-        let row = self.free_rows.pop().unwrap_or_else(|| {
+        let index = self.free_indices.pop().unwrap_or_else(|| {
             self.entries.push(None);
-            RowId::try_from(self.entries.len() - 1).unwrap_or(RowId::MAX)
+            ItemIndex::try_from(self.entries.len() - 1).unwrap_or(ItemIndex::MAX)
         });
-        self.row_by_item.insert(item.clone(), row);
+        self.index_by_item.insert(item.clone(), index);
         if self.former_ids.find_present_id(item).is_some() {
-            return row;
+            return index;
         }
         if let Some(model) = &mut self.model {
-            model.add_row(item, row);
+            model.add_item(item, index);
         }
         if let Some(lists) = &mut self.lists {
-            lists.add_row(item, row);
+            lists.add_item(item, index);
         }
-        row
+        index
     }
 
-    fn index_item(&mut self, at: RowId, metadata: &ItemMetadata) {
+    fn index_item(&mut self, at: ItemIndex, metadata: &ItemMetadata) {
         if let Some(rank) = metadata.editorial_rank {
-            self.editorial_rows.insert((rank, metadata.id.clone()), at);
+            self.editorial_items.insert((rank, metadata.id.clone()), at);
         }
-        let dated = date_row(metadata, at);
-        self.newest_rows.insert(dated);
+        let dated = date_item(metadata, at);
+        self.newest_items.insert(dated);
         self.upload_times.add_item(at, metadata);
         self.series.add_item(at, metadata);
         if let Some(creator) = &metadata.creator {
-            self.rows_by_creator.entry(creator.clone()).or_default().insert(dated);
+            self.items_by_creator.entry(creator.clone()).or_default().insert(dated);
         }
         if let Some(origin) = &metadata.origin {
             *self.origin_counts.entry(origin.clone()).or_default() += 1;
         }
         for category in metadata.list_categories() {
-            self.rows_by_category.entry(category.clone()).or_default().insert(dated);
+            self.items_by_category.entry(category.clone()).or_default().insert(dated);
         }
     }
 
-    fn unindex_item(&mut self, at: RowId, old: &ItemMetadata) {
+    fn unindex_item(&mut self, at: ItemIndex, old: &ItemMetadata) {
         if let Some(rank) = old.editorial_rank {
-            self.editorial_rows.remove(&(rank, old.id.clone()));
+            self.editorial_items.remove(&(rank, old.id.clone()));
         }
-        let dated = date_row(old, at);
-        self.newest_rows.remove(&dated);
+        let dated = date_item(old, at);
+        self.newest_items.remove(&dated);
         self.upload_times.remove_item(at, old);
         self.series.remove_item(old);
         if let Some(count) =
@@ -332,11 +332,12 @@ impl CatalogState {
             *count = count.saturating_sub(1);
         }
         for (sets, names) in [
-            (&mut self.rows_by_creator, old.creator.as_slice()),
-            (&mut self.rows_by_category, old.list_categories()),
+            (&mut self.items_by_creator, old.creator.as_slice()),
+            (&mut self.items_by_category, old.list_categories()),
         ] {
             for name in names {
-                if sets.get_mut(name).is_some_and(|rows| rows.remove(&dated) && rows.is_empty()) {
+                if sets.get_mut(name).is_some_and(|items| items.remove(&dated) && items.is_empty())
+                {
                     sets.remove(name);
                 }
             }
@@ -344,23 +345,23 @@ impl CatalogState {
     }
 
     fn remove_item(&mut self, item: &ItemId) {
-        let Some(at) = self.row_by_item.remove(item) else { return };
+        let Some(at) = self.index_by_item.remove(item) else { return };
         let Some(old) = self.entries.get_mut(at as usize).and_then(Option::take) else { return };
         self.item_count -= 1;
         self.update_lookups(at, Some(&old.metadata), None);
         self.update_skus(at, &old.skus, &[]);
         self.former_ids.set_item(item, Vec::new());
         self.forget_vector(at, Some(old));
-        if let Some(index) = &self.item_index {
+        if let Some(index) = &self.vector_index {
             let _ = index.remove(at);
         }
         if let Some(model) = &mut self.model {
-            model.remove_row(at);
+            model.remove_item(at);
         }
         if let Some(lists) = &mut self.lists {
-            lists.remove_row(at);
+            lists.remove_item(at);
         }
-        self.free_rows.push(at);
+        self.free_indices.push(at);
     }
 }
 
@@ -423,8 +424,8 @@ mod tests {
             &CatalogKey::Space.to_bytes(),
             Some(&space_to_row(&space).encode_to_vec().into()),
         );
-        let index = state.item_index.unwrap();
-        let last = RowId::try_from(most + 5).unwrap();
+        let index = state.vector_index.unwrap();
+        let last = ItemIndex::try_from(most + 5).unwrap();
         for row in 0..last {
             index.upsert(row, &[1.0, 0.5]).unwrap();
         }

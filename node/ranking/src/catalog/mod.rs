@@ -23,8 +23,8 @@ mod vector_share;
 mod view;
 
 pub use attribute_mask::AttributeMask;
-pub use binding::RowBinding;
-pub use columns::{AttributeCounts, PassingRows};
+pub use binding::CatalogBinding;
+pub use columns::{AttributeCounts, PassingItems};
 pub use former_ids::FormerIds;
 pub use index_manifest::check_catalog_proposal;
 pub use item_changes::NO_SUCH_ITEM;
@@ -32,7 +32,7 @@ pub use machine::{CatalogMachine, decode_catalog_command};
 pub use read::read_item;
 pub(crate) use recency::is_of_unknown_age;
 pub use rows::{FORMAT, patch_to_command, record_to_row, row_to_metadata, space_to_row};
-pub use view::{CatalogView, ItemCatalog, ItemIndexError};
+pub use view::{CatalogView, ItemCatalog, VectorIndexError};
 
 #[cfg(test)]
 pub(crate) mod testing;

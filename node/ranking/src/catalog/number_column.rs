@@ -1,26 +1,26 @@
-//! The numbers of one attribute, laid out to find the rows of a range.
+//! The numbers of one attribute, laid out to find the items of a range.
 //!
 //! Each number has a coarse key of 16 bits, in the order of the numbers. A block keeps each bit of its 64 keys in one
-//! word, so 16 steps compare them all. Only the rows whose key equals that of a bound need their exact number.
+//! word, so 16 steps compare them all. Only the items whose key equals that of a bound need their exact number.
 
 use std::collections::BTreeMap;
 
-use bailiwick_core::ranking::RowId;
+use bailiwick_core::ranking::ItemIndex;
 use roaring::RoaringBitmap;
 
-const BLOCK_ROWS: usize = 64;
+const BLOCK_ITEMS: usize = 64;
 const KEY_BITS: usize = 16;
 
-/// The numbers of rows. An attribute of few items needs few blocks.
+/// The numbers of items. An attribute of few items needs few blocks.
 #[derive(Default)]
 pub(super) struct NumberColumn(BTreeMap<usize, NumberBlock>);
 
 struct NumberBlock {
-    /// The rows that have a number.
+    /// The items that have a number.
     present: u64,
     /// The bits of the keys, the lowest first.
     key_bits: [u64; KEY_BITS],
-    numbers: Box<[f64; BLOCK_ROWS]>,
+    numbers: Box<[f64; BLOCK_ITEMS]>,
 }
 
 fn number_to_key(number: f64) -> u32 {
@@ -30,7 +30,7 @@ fn number_to_key(number: f64) -> u32 {
 }
 
 impl NumberBlock {
-    /// Returns the rows whose key is greater than `key`, and those whose key is equal.
+    /// Returns the items whose key is greater than `key`, and those whose key is equal.
     fn compare_keys(&self, key: u32) -> (u64, u64) {
         let mut greater = 0;
         let mut equal = self.present;
@@ -46,26 +46,26 @@ impl NumberBlock {
         let (above_min, at_min) = self.compare_keys(min_key);
         let (above_max, at_max) = self.compare_keys(max_key);
         let mut doubtful = at_min | at_max;
-        let mut rows = above_min & !above_max & !doubtful;
+        let mut indices = above_min & !above_max & !doubtful;
         while doubtful != 0 {
             let bit = doubtful.trailing_zeros();
             let is_inside =
                 self.numbers.get(bit as usize).is_some_and(|own| (min..=max).contains(own));
-            rows |= u64::from(is_inside) << bit;
+            indices |= u64::from(is_inside) << bit;
             doubtful &= doubtful - 1;
         }
-        rows
+        indices
     }
 }
 
 impl NumberColumn {
-    pub(super) fn set_number(&mut self, row: RowId, number: Option<f64>) {
-        let block = row as usize / BLOCK_ROWS;
-        let bit = row as usize % BLOCK_ROWS;
+    pub(super) fn set_number(&mut self, index: ItemIndex, number: Option<f64>) {
+        let block = index as usize / BLOCK_ITEMS;
+        let bit = index as usize % BLOCK_ITEMS;
         let block = self.0.entry(block).or_insert_with(|| NumberBlock {
             present: 0,
             key_bits: [0; KEY_BITS],
-            numbers: Box::new([0.0; BLOCK_ROWS]),
+            numbers: Box::new([0.0; BLOCK_ITEMS]),
         });
         let set_bit =
             |word: &mut u64, is_set: bool| *word = *word & !(1 << bit) | u64::from(is_set) << bit;
@@ -80,12 +80,12 @@ impl NumberColumn {
         }
     }
 
-    /// Returns the rows whose number is within the bounds, both included.
+    /// Returns the items whose number is within the bounds, both included.
     pub(super) fn find_range(&self, range: [f64; 2]) -> RoaringBitmap {
         let keys = range.map(number_to_key);
         let mut bytes = Vec::new();
         for (number, block) in &self.0 {
-            bytes.resize(number * BLOCK_ROWS / 8, 0);
+            bytes.resize(number * BLOCK_ITEMS / 8, 0);
             bytes.extend(block.find_range(range, keys).to_le_bytes());
         }
         RoaringBitmap::from_lsb0_bytes(0, &bytes)
@@ -97,22 +97,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_range_has_exactly_its_rows_also_where_keys_are_equal() {
+    fn a_range_has_exactly_its_items_also_where_keys_are_equal() {
         let numbers =
             [f64::NEG_INFINITY, -1e300, -2.5, -1e-300, -0.0, 0.0, 19.99, 20.0, 20.001, 1e300];
         let mut column = NumberColumn::default();
-        let rows = || (0..).step_by(50).zip(numbers);
-        for (row, number) in rows() {
-            column.set_number(row, Some(7.0));
-            column.set_number(row, Some(number));
-            column.set_number(row + 1, Some(number));
-            column.set_number(row + 1, None);
+        let indices = || (0..).step_by(50).zip(numbers);
+        for (index, number) in indices() {
+            column.set_number(index, Some(7.0));
+            column.set_number(index, Some(number));
+            column.set_number(index + 1, Some(number));
+            column.set_number(index + 1, None);
         }
         for (min, max) in numbers.iter().flat_map(|min| numbers.map(|max| (*min, max))) {
-            let inside = rows().filter(|(_, number)| (min..=max).contains(number));
+            let inside = indices().filter(|(_, number)| (min..=max).contains(number));
             assert_eq!(
                 column.find_range([min, max]),
-                inside.map(|(row, _)| row).collect(),
+                inside.map(|(index, _)| index).collect(),
                 "{min} {max}"
             );
         }

@@ -4,22 +4,22 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bailiwick_core::ids::UnixMillis;
-use bailiwick_core::ranking::{ItemMetadata, RowId};
+use bailiwick_core::ranking::{ItemIndex, ItemMetadata};
 
-use super::inner::{DatedRow, date_row};
+use super::inner::{DatedItem, date_item};
 
 /// Uploads that follow each other within this time belong together.
 const UPLOAD_GAP_MS: i64 = 10_000;
 
-/// The times of uploads, and the rows that have no other date.
+/// The times of uploads, and the items that have no other date.
 #[derive(Default)]
 pub(super) struct UploadTimes {
     item_counts: BTreeMap<UnixMillis, usize>,
-    undated_rows: BTreeSet<DatedRow>,
+    undated_items: BTreeSet<DatedItem>,
 }
 
-fn date_by_upload(item: &ItemMetadata, row: RowId) -> DatedRow {
-    (Reverse(item.added.unwrap_or_default()), item.id.stable_hash(), row)
+fn date_by_upload(item: &ItemMetadata, index: ItemIndex) -> DatedItem {
+    (Reverse(item.added.unwrap_or_default()), item.id.stable_hash(), index)
 }
 
 /// Returns whether an item has no date, since it came with the uploads that first filled the catalog.
@@ -30,30 +30,30 @@ pub(crate) fn is_of_unknown_age(item: &ItemMetadata, filled_at: UnixMillis) -> b
 /// Returns a key that sorts as [`UploadTimes::merge_with`] does.
 pub(super) fn date_for_recency(
     item: &ItemMetadata,
-    row: RowId,
+    index: ItemIndex,
     filled_at: UnixMillis,
-) -> (bool, DatedRow) {
+) -> (bool, DatedItem) {
     match item.published {
-        Some(_) => (false, date_row(item, row)),
-        None => (is_of_unknown_age(item, filled_at), date_by_upload(item, row)),
+        Some(_) => (false, date_item(item, index)),
+        None => (is_of_unknown_age(item, filled_at), date_by_upload(item, index)),
     }
 }
 
 impl UploadTimes {
-    pub(super) fn add_item(&mut self, row: RowId, item: &ItemMetadata) {
+    pub(super) fn add_item(&mut self, index: ItemIndex, item: &ItemMetadata) {
         *self.item_counts.entry(item.added.unwrap_or_default()).or_default() += 1;
         if item.published.is_none() {
-            self.undated_rows.insert(date_by_upload(item, row));
+            self.undated_items.insert(date_by_upload(item, index));
         }
     }
 
-    pub(super) fn remove_item(&mut self, row: RowId, item: &ItemMetadata) {
+    pub(super) fn remove_item(&mut self, index: ItemIndex, item: &ItemMetadata) {
         let added = item.added.unwrap_or_default();
         match self.item_counts.get_mut(&added) {
             Some(count @ 2..) => *count -= 1,
             _ => _ = self.item_counts.remove(&added),
         }
-        self.undated_rows.remove(&date_by_upload(item, row));
+        self.undated_items.remove(&date_by_upload(item, index));
     }
 
     /// Returns the end of the uploads that first filled the catalog. Their items are of any age.
@@ -66,24 +66,24 @@ impl UploadTimes {
         times.try_fold(first, extend).unwrap_or_else(|end| end)
     }
 
-    /// Returns all rows, the latest first. `published` is the order by publication, where undated rows have the time 0.
+    /// Returns all items, the latest first. `published` is the order by publication, where undated items have the time 0.
     pub(super) fn merge_with<'a>(
         &'a self,
-        published: &'a BTreeSet<DatedRow>,
-    ) -> impl Iterator<Item = RowId> + 'a {
+        published: &'a BTreeSet<DatedItem>,
+    ) -> impl Iterator<Item = ItemIndex> + 'a {
         let first_of = |time| (Reverse(time), 0, 0);
         let dated = published
             .range(..first_of(UnixMillis(0)))
             .chain(published.range(first_of(UnixMillis(-1))..));
         let filled = first_of(self.filled_at());
         let mut dated = dated.peekable();
-        let mut later = self.undated_rows.range(..filled).peekable();
+        let mut later = self.undated_items.range(..filled).peekable();
         let merged = std::iter::from_fn(move || {
             later
                 .next_if(|own| dated.peek().is_none_or(|other| own < other))
                 .or_else(|| dated.next())
         });
-        merged.chain(self.undated_rows.range(filled..)).map(|(.., row)| *row)
+        merged.chain(self.undated_items.range(filled..)).map(|(.., index)| *index)
     }
 }
 
@@ -97,14 +97,14 @@ mod tests {
         let mut published = BTreeSet::new();
         let times =
             [(None, 1000), (Some(-5), 9000), (None, 18_000), (None, 60_000), (Some(70_000), 9000)];
-        for (row, (publication, added)) in (0..).zip(times) {
+        for (index, (publication, added)) in (0..).zip(times) {
             let item = ItemMetadata {
                 published: publication.map(UnixMillis),
                 added: Some(UnixMillis(added)),
                 ..ItemMetadata::new("a".parse().unwrap())
             };
-            uploads.add_item(row, &item);
-            published.insert(date_row(&item, row));
+            uploads.add_item(index, &item);
+            published.insert(date_item(&item, index));
         }
         assert_eq!(uploads.filled_at(), UnixMillis(18_000));
         assert_eq!(uploads.merge_with(&published).collect::<Vec<_>>(), [4, 3, 1, 2, 0]);

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use bailiwick_core::ids::{ItemId, UnixMillis};
-use bailiwick_core::ranking::{ItemMetadata, RowId};
+use bailiwick_core::ranking::{ItemIndex, ItemMetadata};
 
 /// The place of an episode in its series. Episodes with one number, or with none, come in the order of publication.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,14 +22,14 @@ impl EpisodePlace {
     }
 }
 
-/// The rows of all episodes, by series.
+/// The indices of all episodes, by series.
 #[derive(Default)]
-pub(crate) struct SeriesIndex(HashMap<String, BTreeMap<EpisodePlace, RowId>>);
+pub(crate) struct SeriesIndex(HashMap<String, BTreeMap<EpisodePlace, ItemIndex>>);
 
 impl SeriesIndex {
-    pub(super) fn add_item(&mut self, row: RowId, item: &ItemMetadata) {
+    pub(super) fn add_item(&mut self, index: ItemIndex, item: &ItemMetadata) {
         if let Some((episode, place)) = item.episode.as_ref().zip(EpisodePlace::from_item(item)) {
-            self.0.entry(episode.series.clone()).or_default().insert(place, row);
+            self.0.entry(episode.series.clone()).or_default().insert(place, index);
         }
     }
 
@@ -53,9 +53,9 @@ impl SeriesIndex {
         &self,
         series: &str,
         from: Option<EpisodePlace>,
-    ) -> impl Iterator<Item = RowId> + use<'_> {
+    ) -> impl Iterator<Item = ItemIndex> + use<'_> {
         let episodes =
             self.0.get(series).map(|all| from.map_or(all.range(..), |from| all.range(from..)));
-        episodes.into_iter().flatten().map(|(_, row)| *row)
+        episodes.into_iter().flatten().map(|(_, index)| *index)
     }
 }

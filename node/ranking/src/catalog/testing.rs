@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bailiwick_core::ids::{GroupId, ItemId};
-use bailiwick_core::ranking::{ItemLookup as _, RowId};
+use bailiwick_core::ranking::{ItemIndex, ItemLookup as _};
 use bailiwick_proto::store::catalog_command::Change as Command;
 use bailiwick_proto::store::{CatalogCommand, CatalogOutcome, DeleteItem, PatchItems, PutItems};
 use bailiwick_proto::v1;
@@ -84,8 +84,8 @@ impl CatalogReplica {
     /// Returns the items nearest to a vector, with their scores.
     pub(crate) fn find_nearest(&self, vector: &[f32], k: usize) -> Vec<(ItemId, f32)> {
         let view = self.catalog.view();
-        let found = view.item_index().unwrap().search(vector, k, 2000, None).unwrap();
-        let id = |row: RowId| view.metadata(row).unwrap().id.clone();
+        let found = view.vector_index().unwrap().search(vector, k, 2000, None).unwrap();
+        let id = |row: ItemIndex| view.metadata(row).unwrap().id.clone();
         found.into_iter().map(|hit| (id(hit.row), hit.score)).collect()
     }
 }

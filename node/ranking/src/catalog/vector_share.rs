@@ -5,7 +5,7 @@
 
 use std::collections::HashMap;
 
-use bailiwick_core::ranking::{AttributeRef, ItemLookup as _, ItemMetadata, RowId};
+use bailiwick_core::ranking::{AttributeRef, ItemIndex, ItemLookup as _, ItemMetadata};
 use bailiwick_proto::validate::AttributeAccess;
 use parking_lot::Mutex;
 
@@ -58,15 +58,15 @@ impl<'a> ItemLabel<'a> {
 }
 
 /// Returns labeled items with vectors. A hash of their ids chooses and orders them, so all nodes have the same.
-fn sample_items<'a>(catalog: &'a CatalogView<'_>) -> Vec<(RowId, ItemLabel<'a>)> {
+fn sample_items<'a>(catalog: &'a CatalogView<'_>) -> Vec<(ItemIndex, ItemLabel<'a>)> {
     let is_type_public = catalog.attribute_mask(AttributeAccess::Public).is_visible("type");
     let mut items = Vec::new();
-    for (row, item) in catalog.iter_items() {
+    for (index, item) in catalog.iter_items() {
         if item.available
-            && catalog.vector(row).is_some()
+            && catalog.vector(index).is_some()
             && let Some(label) = ItemLabel::from_item(item, is_type_public)
         {
-            items.push((item.id.stable_hash(), row, label));
+            items.push((item.id.stable_hash(), index, label));
         }
     }
     if items.len() > SAMPLE_ITEMS_MAX {
@@ -74,7 +74,7 @@ fn sample_items<'a>(catalog: &'a CatalogView<'_>) -> Vec<(RowId, ItemLabel<'a>)>
         items.truncate(SAMPLE_ITEMS_MAX);
     }
     items.sort_unstable_by_key(|(hash, ..)| *hash);
-    items.into_iter().map(|(_, row, label)| (row, label)).collect()
+    items.into_iter().map(|(_, index, label)| (index, label)).collect()
 }
 
 fn measure_share(catalog: &CatalogView<'_>) -> f32 {
@@ -87,19 +87,22 @@ fn measure_share(catalog: &CatalogView<'_>) -> f32 {
     for (place, &(seed, label)) in sample.iter().enumerate() {
         let Some(mate) = last_by_label.insert(label, seed) else { continue };
         let others = sample.iter().cycle().skip(place).take(sample.len());
-        let rivals: Vec<_> =
-            others.filter(|(_, other)| *other != label).map(|(row, _)| *row).take(RIVALS).collect();
+        let rivals: Vec<_> = others
+            .filter(|(_, other)| *other != label)
+            .map(|(index, _)| *index)
+            .take(RIVALS)
+            .collect();
         if rivals.len() < RIVALS {
             continue;
         }
 
-        let is_found = |similarity: &dyn Fn(RowId) -> f32| {
+        let is_found = |similarity: &dyn Fn(ItemIndex) -> f32| {
             let of_mate = similarity(mate);
             rivals.iter().all(|rival| similarity(*rival) < of_mate)
         };
         let titles = catalog.texts().compare_titles(seed);
-        vector_hits += usize::from(is_found(&|row| compare_vectors(catalog, &mean, seed, row)));
-        title_hits += usize::from(titles.is_some_and(|own| is_found(&|row| own.measure(row))));
+        vector_hits += usize::from(is_found(&|index| compare_vectors(catalog, &mean, seed, index)));
+        title_hits += usize::from(titles.is_some_and(|own| is_found(&|index| own.measure(index))));
         cases += 1;
         if cases == CASES_MAX {
             break;
@@ -122,7 +125,12 @@ fn hits_to_odds(hits: usize, cases: usize) -> f32 {
 }
 
 /// Returns a number that grows with the cosine of two items' vectors, after the mean is taken from both.
-fn compare_vectors(catalog: &CatalogView<'_>, mean: &[f32], seed: RowId, other: RowId) -> f32 {
+fn compare_vectors(
+    catalog: &CatalogView<'_>,
+    mean: &[f32],
+    seed: ItemIndex,
+    other: ItemIndex,
+) -> f32 {
     let seed = catalog.vector(seed).unwrap_or_default();
     let other = catalog.vector(other).unwrap_or_default();
     let mut product = 0.0;

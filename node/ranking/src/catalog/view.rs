@@ -1,4 +1,4 @@
-//! The catalog in memory: item metadata by row, vectors, and the vector index.
+//! The catalog in memory: item metadata by index, vectors, and the vector index.
 //!
 //! It is derived from the group's rows alone, so it can always be rebuilt.
 
@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use bailiwick_ann::{AnnError, LiveIndex, VectorSpace};
 use bailiwick_core::ids::{ItemId, UnixMillis};
-use bailiwick_core::ranking::{AttributeFilter, ExpiryFilter, ItemLookup, ItemMetadata, RowId};
+use bailiwick_core::ranking::{AttributeFilter, ExpiryFilter, ItemIndex, ItemLookup, ItemMetadata};
 use bailiwick_learning::TextIndex;
 use bailiwick_proto::store::GenerationManifest;
 use bailiwick_proto::v1;
@@ -19,20 +19,20 @@ use bailiwick_raft::store::priority::assert_foreground;
 use bytes::Bytes;
 use parking_lot::{RwLock, RwLockReadGuard, RwLockUpgradableReadGuard, RwLockWriteGuard};
 
-use super::inner::{CatalogState, NEVER_OPEN, date_row};
+use super::inner::{CatalogState, NEVER_OPEN, date_item};
 use super::key::CatalogKey;
 use super::recency::date_for_recency;
 use super::rows;
 use super::series::SeriesIndex;
-use super::{AttributeCounts, AttributeMask, FormerIds, PassingRows, RowBinding};
+use super::{AttributeCounts, AttributeMask, CatalogBinding, FormerIds, PassingItems};
 use crate::models::{ServedLists, ServedModel};
 
 /// The number of rows read at a time when the catalog is loaded.
 const ROWS_PER_PAGE: usize = 1000;
 
-/// The error for an item index that could not be used.
+/// The error for a vector index that could not be used.
 #[derive(Debug, thiserror::Error)]
-pub enum ItemIndexError {
+pub enum VectorIndexError {
     /// The index returned an error.
     #[error("the item index failed: {0}")]
     Ann(#[from] AnnError),
@@ -57,7 +57,7 @@ impl ItemCatalog {
         let mut view = self.view();
         if access == AttributeAccess::Public {
             let published = (Reverse(ExpiryFilter { now }.published_until()), 0, 0);
-            let next = view.state.newest_rows.range(..published).next_back();
+            let next = view.state.newest_items.range(..published).next_back();
             view.hidden_from = next.map(|(Reverse(at), ..)| *at);
         }
         view
@@ -69,8 +69,8 @@ impl ItemCatalog {
     }
 
     /// Returns the vector index, once the catalog has a first vector.
-    pub fn item_index(&self) -> Option<Arc<LiveIndex>> {
-        self.view().state.item_index.clone()
+    pub fn vector_index(&self) -> Option<Arc<LiveIndex>> {
+        self.view().state.vector_index.clone()
     }
 
     /// Returns the latest generation of the index that the group has published.
@@ -80,21 +80,21 @@ impl ItemCatalog {
 
     /// Returns the dimensions of the vector space, once it is fixed.
     pub fn dimensions(&self) -> Option<usize> {
-        self.item_index().map(|index| index.space().dimensions)
+        self.vector_index().map(|index| index.space().dimensions)
     }
 
     /// Serves a model from the next view on. `None` stops serving one.
     pub fn serve_model(&self, model: Option<Arc<ServedModel>>) {
-        // Views go on while rows and numbers are matched.
+        // Views go on while indices and numbers are matched.
         let state = self.state.upgradable_read();
-        let bound = model.map(|model| RowBinding::new(model, &state));
+        let bound = model.map(|model| CatalogBinding::new(model, &state));
         let _old = std::mem::replace(&mut begin_change(state).model, bound);
     }
 
     /// Serves the lists of this domain from the next view on.
     pub fn serve_lists(&self, lists: Arc<ServedLists>) {
         let state = self.state.upgradable_read();
-        let bound = RowBinding::new(lists, &state);
+        let bound = CatalogBinding::new(lists, &state);
         let _old = begin_change(state).lists.replace(bound);
     }
 
@@ -151,8 +151,8 @@ impl ItemCatalog {
         fresh.resolve_former_ids();
         fresh.applied_index = applied;
         let mut state = self.state.write();
-        fresh.model = state.model.as_ref().map(|model| RowBinding::new(model.shared(), &fresh));
-        fresh.lists = state.lists.as_ref().map(|lists| RowBinding::new(lists.shared(), &fresh));
+        fresh.model = state.model.as_ref().map(|model| CatalogBinding::new(model.shared(), &fresh));
+        fresh.lists = state.lists.as_ref().map(|lists| CatalogBinding::new(lists.shared(), &fresh));
         fresh.revision = state.revision + 1;
         *state = fresh;
         Ok(())
@@ -175,23 +175,24 @@ pub struct CatalogView<'a> {
 }
 
 impl CatalogView<'_> {
-    /// Returns the row that an id, a former id or a SKU names, if it exists for the caller.
-    pub fn find_row(&self, item: &ItemId) -> Option<RowId> {
-        let row = self.find_stored_row(item)?;
+    /// Returns the index of the item that an id, a former id or a SKU names, if it exists for the caller.
+    pub fn find_index(&self, item: &ItemId) -> Option<ItemIndex> {
+        let index = self.find_stored_index(item)?;
         let is_hidden =
-            self.hidden_from.is_some() && self.metadata(row)?.published >= self.hidden_from;
-        (!is_hidden).then_some(row)
+            self.hidden_from.is_some() && self.metadata(index)?.published >= self.hidden_from;
+        (!is_hidden).then_some(index)
     }
 
     /// Does the same for results that all callers share.
-    pub(crate) fn find_stored_row(&self, item: &ItemId) -> Option<RowId> {
+    pub(crate) fn find_stored_index(&self, item: &ItemId) -> Option<ItemIndex> {
         let item = self.state.former_ids.find_present_id(item).unwrap_or(item);
-        self.find_own_row(item).or_else(|| self.find_own_row(self.find_present_sku_owner(item)?))
+        self.find_own_index(item)
+            .or_else(|| self.find_own_index(self.find_present_sku_owner(item)?))
     }
 
-    /// Returns the row of the item with exactly this id, although that may be another item's former id.
-    pub(super) fn find_own_row(&self, item: &ItemId) -> Option<RowId> {
-        self.state.row_by_item.get(item).copied()
+    /// Returns the index of the item with exactly this id, although that may be another item's former id.
+    pub(super) fn find_own_index(&self, item: &ItemId) -> Option<ItemIndex> {
+        self.state.index_by_item.get(item).copied()
     }
 
     fn find_present_sku_owner(&self, sku: &ItemId) -> Option<&ItemId> {
@@ -209,60 +210,61 @@ impl CatalogView<'_> {
         self.state.former_ids.find_present_id(item).is_some()
     }
 
-    /// Returns the time from which items are hidden. Rows that were found under one time hold for no other.
+    /// Returns the time from which items are hidden. Indices that were found under one time hold for no other.
     pub(crate) fn hidden_from(&self) -> Option<UnixMillis> {
         self.hidden_from
     }
 
     /// Returns the id of the item that a SKU belongs to.
     pub fn find_sku_owner(&self, sku: &ItemId) -> Option<&ItemId> {
-        self.metadata(*self.state.row_by_sku.get(sku)?).map(|item| &item.id)
+        self.metadata(*self.state.index_by_sku.get(sku)?).map(|item| &item.id)
     }
 
-    /// Returns the rows of the editorial list, in its order.
-    pub fn editorial_rows(&self) -> impl Iterator<Item = RowId> + '_ {
-        self.state.editorial_rows.values().copied()
+    /// Returns the items of the editorial list, in its order.
+    pub fn editorial_items(&self) -> impl Iterator<Item = ItemIndex> + '_ {
+        self.state.editorial_items.values().copied()
     }
 
-    /// Returns all rows, the latest publication first.
-    pub fn newest_rows(&self) -> impl Iterator<Item = RowId> + '_ {
-        self.state.newest_rows.iter().map(|(.., row)| *row)
+    /// Returns all items, the latest publication first.
+    pub fn newest_items(&self) -> impl Iterator<Item = ItemIndex> + '_ {
+        self.state.newest_items.iter().map(|(.., index)| *index)
     }
 
-    /// Returns the rows of a creator, the latest publication first.
-    pub fn rows_of_creator(&self, creator: &str) -> impl Iterator<Item = RowId> + '_ {
-        self.state.rows_by_creator.get(creator).into_iter().flatten().map(|(.., row)| *row)
+    /// Returns the items of a creator, the latest publication first.
+    pub fn items_of_creator(&self, creator: &str) -> impl Iterator<Item = ItemIndex> + '_ {
+        self.state.items_by_creator.get(creator).into_iter().flatten().map(|(.., index)| *index)
     }
 
     pub(crate) fn series(&self) -> &SeriesIndex {
         &self.state.series
     }
 
-    /// Returns whether an interest in the row's item reveals a sensitive attribute.
-    pub fn is_sensitive(&self, row: RowId) -> bool {
-        self.metadata(row).is_some_and(|item| item.is_sensitive)
+    /// Returns whether an interest in the item reveals a sensitive attribute.
+    pub fn is_sensitive(&self, index: ItemIndex) -> bool {
+        self.metadata(index).is_some_and(|item| item.is_sensitive)
     }
 
-    /// Sorts rows as [`CatalogView::newest_rows`] lists them.
-    pub fn sort_newest_first(&self, rows: &mut [RowId]) {
-        rows.sort_by_cached_key(|row| self.metadata(*row).map(|item| date_row(item, *row)));
+    /// Sorts items as [`CatalogView::newest_items`] lists them.
+    pub fn sort_newest_first(&self, indices: &mut [ItemIndex]) {
+        indices
+            .sort_by_cached_key(|index| self.metadata(*index).map(|item| date_item(item, *index)));
     }
 
-    /// Returns the rows of a category, the latest publication first.
-    pub fn rows_in_category(&self, category: &str) -> impl Iterator<Item = RowId> + '_ {
-        self.state.rows_by_category.get(category).into_iter().flatten().map(|(.., row)| *row)
+    /// Returns the items of a category, the latest publication first.
+    pub fn items_in_category(&self, category: &str) -> impl Iterator<Item = ItemIndex> + '_ {
+        self.state.items_by_category.get(category).into_iter().flatten().map(|(.., index)| *index)
     }
 
-    /// Returns all rows, the latest first. An item without a date counts from its first upload.
-    pub fn latest_rows(&self) -> impl Iterator<Item = RowId> + '_ {
-        self.state.upload_times.merge_with(&self.state.newest_rows)
+    /// Returns all items, the latest first. An item without a date counts from its first upload.
+    pub fn latest_items(&self) -> impl Iterator<Item = ItemIndex> + '_ {
+        self.state.upload_times.merge_with(&self.state.newest_items)
     }
 
-    /// Sorts rows as [`CatalogView::latest_rows`] lists them.
-    pub fn sort_latest_first(&self, rows: &mut [RowId]) {
+    /// Sorts items as [`CatalogView::latest_items`] lists them.
+    pub fn sort_latest_first(&self, indices: &mut [ItemIndex]) {
         let filled_at = self.filled_at();
-        rows.sort_by_cached_key(|row| {
-            self.metadata(*row).map(|item| date_for_recency(item, *row, filled_at))
+        indices.sort_by_cached_key(|index| {
+            self.metadata(*index).map(|item| date_for_recency(item, *index, filled_at))
         });
     }
 
@@ -271,15 +273,15 @@ impl CatalogView<'_> {
         self.state.upload_times.filled_at()
     }
 
-    /// Returns the available rows that pass a filter.
-    pub fn find_passing(&self, filter: AttributeFilter) -> PassingRows {
+    /// Returns the available items that pass a filter.
+    pub fn find_passing(&self, filter: AttributeFilter) -> PassingItems {
         self.state.columns.find_passing(filter, self)
     }
 
     /// Returns the hash of the kind under which orders count an item. A sensitive item has none.
-    pub fn name_kind(&self, row: RowId) -> Option<u64> {
-        let kind = self.texts().name_kind(row)?;
-        (!self.is_sensitive(row)).then_some(kind)
+    pub fn name_kind(&self, index: ItemIndex) -> Option<u64> {
+        let kind = self.texts().name_kind(index)?;
+        (!self.is_sensitive(index)).then_some(kind)
     }
 
     /// Returns the mask through which a caller reads attributes.
@@ -312,11 +314,11 @@ impl CatalogView<'_> {
         &self.state.named_rows
     }
 
-    /// Returns all items with their rows.
-    pub fn iter_items(&self) -> impl Iterator<Item = (RowId, &ItemMetadata)> + '_ {
+    /// Returns all items with their indices.
+    pub fn iter_items(&self) -> impl Iterator<Item = (ItemIndex, &ItemMetadata)> + '_ {
         (0..)
             .zip(&self.state.entries)
-            .filter_map(|(row, entry)| Some((row, &entry.as_ref()?.metadata)))
+            .filter_map(|(index, entry)| Some((index, &entry.as_ref()?.metadata)))
     }
 
     /// Returns the number of items.
@@ -330,39 +332,39 @@ impl CatalogView<'_> {
     }
 
     /// Returns the vector index, once the catalog has a first vector.
-    pub fn item_index(&self) -> Option<&LiveIndex> {
-        self.state.item_index.as_deref()
+    pub fn vector_index(&self) -> Option<&LiveIndex> {
+        self.state.vector_index.as_deref()
     }
 
-    /// Returns the served model. Its rows include items below the floor; [`CatalogView::model_number`] masks those.
-    pub fn served_model(&self) -> Option<&RowBinding<ServedModel>> {
+    /// Returns the served model. It includes items below the floor; [`CatalogView::model_number`] masks those.
+    pub fn served_model(&self) -> Option<&CatalogBinding<ServedModel>> {
         self.state.model.as_ref()
     }
 
-    /// Returns the model's number of a row, if at least `users_min` users took its item. A model that kept a lower
+    /// Returns the model's number of an item, if at least `users_min` users took it. A model that kept a lower
     /// floor, or none, is masked by the counts of this domain.
-    pub fn model_number(&self, row: RowId, users_min: u32) -> Option<u32> {
+    pub fn model_number(&self, index: ItemIndex, users_min: u32) -> Option<u32> {
         let model = self.served_model()?;
         let count_users = || {
             let lists = self.served_lists()?;
-            Some(lists.lists.count_users(lists.row_to_number(row)?))
+            Some(lists.lists.count_users(lists.index_to_number(index)?))
         };
         let is_supported =
             model.item_support_min() >= users_min || count_users() >= Some(users_min);
-        if is_supported { model.row_to_number(row) } else { None }
+        if is_supported { model.index_to_number(index) } else { None }
     }
 
     /// Returns the lists of this domain.
-    pub fn served_lists(&self) -> Option<&RowBinding<ServedLists>> {
+    pub fn served_lists(&self) -> Option<&CatalogBinding<ServedLists>> {
         self.state.lists.as_ref()
     }
 
-    /// Maps lists to the current rows without serving them.
-    pub fn bind_lists(&self, lists: Arc<ServedLists>) -> RowBinding<ServedLists> {
-        RowBinding::new(lists, &self.state)
+    /// Maps lists to the current indices without serving them.
+    pub fn bind_lists(&self, lists: Arc<ServedLists>) -> CatalogBinding<ServedLists> {
+        CatalogBinding::new(lists, &self.state)
     }
 
-    /// Returns the index of the items' texts, by row.
+    /// Returns the full-text index of the items.
     pub fn texts(&self) -> &TextIndex {
         &self.state.texts
     }
@@ -377,7 +379,7 @@ impl CatalogView<'_> {
         self.state.vector_share.get(self, self.state.change_count)
     }
 
-    /// Returns a number that rises with each change of items, model or lists. Rows that were found under one revision
+    /// Returns a number that rises with each change of items, model or lists. Indices that were found under one revision
     /// hold for no other.
     pub fn revision(&self) -> u64 {
         self.state.revision
@@ -390,35 +392,35 @@ impl CatalogView<'_> {
 }
 
 impl ItemLookup for CatalogView<'_> {
-    fn metadata(&self, row: RowId) -> Option<&ItemMetadata> {
-        self.state.entries.get(row as usize)?.as_ref().map(|entry| &entry.metadata)
+    fn metadata(&self, index: ItemIndex) -> Option<&ItemMetadata> {
+        self.state.entries.get(index as usize)?.as_ref().map(|entry| &entry.metadata)
     }
 
-    fn open_since(&self, row: RowId) -> Option<UnixMillis> {
-        self.state.open_times.get(row as usize).copied().filter(|time| *time != NEVER_OPEN)
+    fn open_since(&self, index: ItemIndex) -> Option<UnixMillis> {
+        self.state.open_times.get(index as usize).copied().filter(|time| *time != NEVER_OPEN)
     }
 
-    fn count_creator_rows(&self, creator: &str) -> usize {
-        self.state.rows_by_creator.get(creator).map_or(0, |rows| rows.len())
+    fn count_creator_items(&self, creator: &str) -> usize {
+        self.state.items_by_creator.get(creator).map_or(0, |indices| indices.len())
     }
 
-    fn origin_rows_max(&self, place: &str) -> usize {
+    fn origin_items_max(&self, place: &str) -> usize {
         self.state.count_from_origin(place)
     }
 
-    fn vector(&self, row: RowId) -> Option<&[f32]> {
-        self.state.entries.get(row as usize)?.as_ref()?.vector.as_deref()
+    fn vector(&self, index: ItemIndex) -> Option<&[f32]> {
+        self.state.entries.get(index as usize)?.as_ref()?.vector.as_deref()
     }
 
     /// Returns the served model's vector of an item, or the item's own vector if no model is served. Vectors of
     /// two spaces can't be compared. So an item that the served model does not know has none.
-    fn embedding(&self, row: RowId) -> Option<&[f32]> {
+    fn embedding(&self, index: ItemIndex) -> Option<&[f32]> {
         match self.served_model() {
             Some(model) => {
                 let floor = self.served_lists().map(|lists| lists.lists.floor).unwrap_or_default();
-                model.embeddings().embedding(self.model_number(row, floor.item_min)?)
+                model.embeddings().embedding(self.model_number(index, floor.item_min)?)
             }
-            None => self.vector(row),
+            None => self.vector(index),
         }
     }
 }

@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 
 use bailiwick_core::ids::{ItemId, Jurisdiction};
 use bailiwick_core::policy::CountFloors;
-use bailiwick_core::ranking::{BlendPart, Blends, FitScales, RowId, SourceScore};
+use bailiwick_core::ranking::{BlendPart, Blends, ItemIndex, RelevanceScales, SourceScore};
 use bailiwick_learning::{
     DomainLists, DomainSales, ItemNeighbors, ItemTrend, ItemTrends, NeighborScores, RoughCounts,
 };
 
-use super::source_table::{self, FitKind};
-use crate::catalog::{CatalogView, RowBinding};
+use super::source_table::{self, SeededKind};
+use crate::catalog::{CatalogBinding, CatalogView};
 use crate::models::ServedLists;
 
 /// An item of this liveliness counts as fully current when it leads a slate. That is a news item of about a day.
@@ -54,14 +54,14 @@ impl NeighborKind {
     }
 }
 
-/// Returns whether only the counts of other domains support the score of a row.
+/// Returns whether only the counts of other domains support the score of an item.
 pub(super) fn is_from_elsewhere(
     catalog: &CatalogView<'_>,
-    row: RowId,
+    index: ItemIndex,
     score: &SourceScore,
 ) -> bool {
     let Some(served) = catalog.served_lists() else { return false };
-    let (Some(own), Some(item)) = (&served.unmixed, served.row_to_number(row)) else {
+    let (Some(own), Some(item)) = (&served.unmixed, served.index_to_number(index)) else {
         return false;
     };
     match score.source {
@@ -70,8 +70,9 @@ pub(super) fn is_from_elsewhere(
         }
         source_table::SALES => own.lists.sales.share_of(item) == 0.0,
         source => {
-            let kind = FitKind::from_name(source).and_then(|fit| NeighborKind::from_part(fit.part));
-            let seed = score.explanation_item.and_then(|seed| served.row_to_number(seed));
+            let kind = SeededKind::from_name(source)
+                .and_then(|seeded| NeighborKind::from_part(seeded.part));
+            let seed = score.explanation_item.and_then(|seed| served.index_to_number(seed));
             kind.zip(seed).is_some_and(|(kind, seed)| {
                 let neighbors = kind.select_from(&own.lists).neighbors_of(seed);
                 neighbors.iter().all(|(other, _)| *other != item)
@@ -83,17 +84,17 @@ pub(super) fn is_from_elsewhere(
 /// The neighbor lists, without the pairs that have too few users for a request.
 #[derive(Clone, Copy)]
 pub(super) struct ReleasedLists<'a> {
-    served: &'a RowBinding<ServedLists>,
+    served: &'a CatalogBinding<ServedLists>,
     users_min: u32,
 }
 
 impl<'a> ReleasedLists<'a> {
-    pub(super) fn row_to_number(self, row: RowId) -> Option<u32> {
-        self.served.row_to_number(row)
+    pub(super) fn index_to_number(self, index: ItemIndex) -> Option<u32> {
+        self.served.index_to_number(index)
     }
 
-    pub(super) fn number_to_row(self, item: u32) -> Option<RowId> {
-        self.served.number_to_row(item)
+    pub(super) fn number_to_index(self, item: u32) -> Option<ItemIndex> {
+        self.served.number_to_index(item)
     }
 
     pub(super) fn number_to_id(self, item: u32) -> Option<&'a ItemId> {
@@ -125,8 +126,9 @@ impl<'a> ReleasedLists<'a> {
         self.select_kind(kind).mean_first_weight()
     }
 
-    pub(super) fn has_neighbors(self, kind: NeighborKind, row: RowId) -> bool {
-        self.row_to_number(row).is_some_and(|item| self.list_neighbors(kind, item).next().is_some())
+    pub(super) fn has_neighbors(self, kind: NeighborKind, index: ItemIndex) -> bool {
+        self.index_to_number(index)
+            .is_some_and(|item| self.list_neighbors(kind, item).next().is_some())
     }
 
     /// Adds up the lists of weighted items.
@@ -160,7 +162,7 @@ impl<'a> Evidence<'a> {
 
     pub(super) fn from_lists(
         catalog: &'a CatalogView<'a>,
-        served: &'a RowBinding<ServedLists>,
+        served: &'a CatalogBinding<ServedLists>,
         trends: Option<&'a ItemTrends>,
         floors: CountFloors,
     ) -> Self {
@@ -199,26 +201,26 @@ impl<'a> Evidence<'a> {
     }
 
     /// Returns the logarithms of the scales that an item has from its sales.
-    pub(super) fn sales_scales(&self, row: RowId) -> FitScales {
-        let item = self.lists.and_then(|lists| lists.row_to_number(row));
+    pub(super) fn sales_scales(&self, index: ItemIndex) -> RelevanceScales {
+        let item = self.lists.and_then(|lists| lists.index_to_number(index));
         self.sales().map(|sales| sales.scales_of(item)).unwrap_or_default()
     }
 
     /// Returns whether an item once sold well, and now hardly at all.
-    pub(super) fn has_stopped_selling(&self, row: RowId) -> bool {
-        let find = || Some(self.sales()?.has_stopped(self.lists?.row_to_number(row)?));
+    pub(super) fn has_stopped_selling(&self, index: ItemIndex) -> bool {
+        let find = || Some(self.sales()?.has_stopped(self.lists?.index_to_number(index)?));
         find().unwrap_or_default()
     }
 
     /// Returns the share of returning customers who buy such an item again. It is 0 if nothing is known.
-    pub(super) fn repeat_rate(&self, row: RowId) -> f32 {
-        let find = || self.sales()?.items().get(self.lists?.row_to_number(row)? as usize);
+    pub(super) fn repeat_rate(&self, index: ItemIndex) -> f32 {
+        let find = || self.sales()?.items().get(self.lists?.index_to_number(index)? as usize);
         find().map_or(0.0, |sales| sales.repeat_rate)
     }
 
     /// Returns whether the shop's customers buy such an item again.
-    pub(super) fn is_bought_again(&self, row: RowId) -> bool {
-        self.repeat_rate(row) >= REPEAT_RATE_MIN
+    pub(super) fn is_bought_again(&self, index: ItemIndex) -> bool {
+        self.repeat_rate(index) >= REPEAT_RATE_MIN
     }
 
     /// Returns whether the domain's users leave plays unfinished, if this request may know.
@@ -227,8 +229,8 @@ impl<'a> Evidence<'a> {
     }
 
     /// Returns how far users play an item, as a multiple of the usual share.
-    pub(super) fn compare_played_share(&self, row: RowId) -> f32 {
-        let item = self.lists.and_then(|lists| lists.row_to_number(row));
+    pub(super) fn compare_played_share(&self, index: ItemIndex) -> f32 {
+        let item = self.lists.and_then(|lists| lists.index_to_number(index));
         self.find_counts()
             .zip(item)
             .map_or(1.0, |(counts, item)| counts.popular.compare_share(item))
@@ -246,52 +248,54 @@ impl<'a> Evidence<'a> {
     }
 
     /// Returns the number of the kind under which orders count an item.
-    pub(super) fn kind_of(&self, row: RowId) -> Option<u32> {
+    pub(super) fn kind_of(&self, index: ItemIndex) -> Option<u32> {
         let lists = self.lists?;
-        lists.served.lists.rough.kind_of(lists.row_to_number(row)?)
+        lists.served.lists.rough.kind_of(lists.index_to_number(index)?)
     }
 
-    pub(super) fn model_number(&self, row: RowId) -> Option<u32> {
-        self.catalog.model_number(row, self.floors.support.item_min).filter(|_| self.can_use_model)
+    pub(super) fn model_number(&self, index: ItemIndex) -> Option<u32> {
+        self.catalog
+            .model_number(index, self.floors.support.item_min)
+            .filter(|_| self.can_use_model)
     }
 
     /// Returns whether anything relates other items to this one.
-    pub(super) fn has_neighbors(&self, row: RowId) -> bool {
-        self.catalog.texts().has_kin(row)
-            || self.has_lists(row)
-            || self.model_number(row).is_some()
-            || bailiwick_core::ranking::ItemLookup::vector(self.catalog, row).is_some()
+    pub(super) fn has_neighbors(&self, index: ItemIndex) -> bool {
+        self.catalog.texts().has_kin(index)
+            || self.has_lists(index)
+            || self.model_number(index).is_some()
+            || bailiwick_core::ranking::ItemLookup::vector(self.catalog, index).is_some()
     }
 
-    pub(super) fn has_lists(&self, row: RowId) -> bool {
+    pub(super) fn has_lists(&self, index: ItemIndex) -> bool {
         self.lists.is_some_and(|lists| {
-            lists.has_neighbors(NeighborKind::Next, row)
-                || lists.has_neighbors(NeighborKind::Orders, row)
+            lists.has_neighbors(NeighborKind::Next, index)
+                || lists.has_neighbors(NeighborKind::Orders, index)
         })
     }
 
-    /// Returns the rows that users took lately, best first. The best one scores 1.
-    pub(super) fn list_rising(&self) -> impl Iterator<Item = (RowId, f32)> {
+    /// Returns the items that users took lately, best first. The best one scores 1.
+    pub(super) fn list_rising(&self) -> impl Iterator<Item = (ItemIndex, f32)> {
         let rising =
             self.trends.into_iter().flat_map(|all| all.list_rising(|it| self.is_released(it)));
-        rising.filter_map(|(item, score)| Some((self.lists?.number_to_row(item)?, score)))
+        rising.filter_map(|(item, score)| Some((self.lists?.number_to_index(item)?, score)))
     }
 
-    /// Returns the new rows with their novelty, the newest first. `None` without trends.
-    pub(super) fn list_new(&self) -> Option<impl Iterator<Item = (RowId, f32)>> {
+    /// Returns the new items with their novelty, the newest first. `None` without trends.
+    pub(super) fn list_new(&self) -> Option<impl Iterator<Item = (ItemIndex, f32)>> {
         let new = self.trends?.list_new();
-        Some(new.filter_map(|(item, novelty)| Some((self.lists?.number_to_row(item)?, novelty))))
+        Some(new.filter_map(|(item, novelty)| Some((self.lists?.number_to_index(item)?, novelty))))
     }
 
     fn is_released(&self, trend: &ItemTrend) -> bool {
-        let find_row = || self.lists?.number_to_row(trend.item);
+        let find_index = || self.lists?.number_to_index(trend.item);
         trend.users >= self.floors.for_sensitive_items().item_min
             || trend.users >= self.floors.for_ordinary_items().item_min
-                && find_row().is_some_and(|row| !self.catalog.is_sensitive(row))
+                && find_index().is_some_and(|index| !self.catalog.is_sensitive(index))
     }
 
-    fn find_trend(&self, row: RowId) -> Option<&'a ItemTrend> {
-        self.trends?.find(self.lists?.row_to_number(row)?)
+    fn find_trend(&self, index: ItemIndex) -> Option<&'a ItemTrend> {
+        self.trends?.find(self.lists?.index_to_number(index)?)
     }
 
     fn liveliness(&self, trend: &ItemTrend) -> f32 {
@@ -300,14 +304,14 @@ impl<'a> Evidence<'a> {
 
     /// Returns how much today's trends count beside an item, 0 to 1. The reader of an article in the archive gets its
     /// neighbors, and not today's news.
-    pub(super) fn trend_share_beside(&self, row: RowId) -> f32 {
-        let liveliness = self.find_trend(row).map_or(0.0, |trend| self.liveliness(trend));
-        if self.has_lists(row) { (liveliness / CURRENT_LIVELINESS).min(1.0) } else { 1.0 }
+    pub(super) fn trend_share_beside(&self, index: ItemIndex) -> f32 {
+        let liveliness = self.find_trend(index).map_or(0.0, |trend| self.liveliness(trend));
+        if self.has_lists(index) { (liveliness / CURRENT_LIVELINESS).min(1.0) } else { 1.0 }
     }
 
     /// Returns 1 for an item that is new or taken right now, and 0 for a stale one.
-    pub(super) fn currency(&self, row: RowId, trend_share: f32) -> f32 {
+    pub(super) fn currency(&self, index: ItemIndex, trend_share: f32) -> f32 {
         let current = |trend: &ItemTrend| trend.novelty.max(trend_share * self.liveliness(trend));
-        self.find_trend(row).map_or(0.0, current)
+        self.find_trend(index).map_or(0.0, current)
     }
 }

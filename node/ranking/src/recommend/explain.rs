@@ -2,8 +2,9 @@
 
 use bailiwick_core::policy::ClosedEnum as _;
 use bailiwick_core::ranking::{
-    AttributeRef, BlendPart, ExplorationOptions, ExploredRow, ItemLookup, ItemMetadata, Occasion,
-    PinnedRow, RankingParameter, RankingResult, RowId, ScoredItem, SourceScore, UnmetConstraint,
+    AttributeRef, BlendPart, ExplorationDraw, ExplorationOptions, ItemIndex, ItemLookup,
+    ItemMetadata, Occasion, PinnedItem, RankingParameter, RankingResult, ScoredItem, SourceScore,
+    UnmetConstraint,
 };
 use bailiwick_languages::{TextCatalog, fill_placeholders};
 use bailiwick_proto::store::ExploredItem;
@@ -15,7 +16,7 @@ use super::evidence::is_from_elsewhere;
 use super::reasons::{
     SIMILAR_TO, choose_key_with_title, choose_key_without_title, move_key_elsewhere,
 };
-use super::source_table::{self, FitKind};
+use super::source_table::{self, SeededKind};
 use crate::catalog::CatalogView;
 
 /// The choice whether explanations may name items of the user's history.
@@ -87,21 +88,21 @@ struct SlateExplainer<'a> {
     disclosure: HistoryDisclosure,
     texts: &'a TextCatalog,
     /// The reasons so far, by their seed and source. Most items of a slate share a few.
-    known_reasons: Vec<(Option<RowId>, &'static str, ChosenReason<'a>)>,
+    known_reasons: Vec<(Option<ItemIndex>, &'static str, ChosenReason<'a>)>,
 }
 
 impl<'a> SlateExplainer<'a> {
     fn item_to_proto(&mut self, item: &ScoredItem, include: &[&String]) -> Option<v1::RankedItem> {
-        let metadata = self.catalog.metadata(item.row)?;
+        let metadata = self.catalog.metadata(item.index)?;
         let is_reason = |(score, share): &&(SourceScore, f32)| {
             ScoredItem::is_reason(*share, item.score)
-                || [ExplorationOptions::NAME, PinnedRow::NAME, source_table::BOOST]
+                || [ExplorationOptions::NAME, PinnedItem::NAME, source_table::BOOST]
                     .contains(&score.source)
         };
         let mut why: Vec<v1::Why> = Vec::new();
         for (score, _) in item.contributions.iter().filter(is_reason) {
             let mut reason = self.find_reason(score);
-            if is_from_elsewhere(self.catalog, item.row, score) {
+            if is_from_elsewhere(self.catalog, item.index, score) {
                 reason.key = move_key_elsewhere(reason.key);
                 reason.template =
                     self.texts.find_in_section("reason", reason.key).unwrap_or_default();
@@ -139,11 +140,11 @@ impl<'a> SlateExplainer<'a> {
     }
 
     fn choose_reason(&self, score: &SourceScore) -> ChosenReason<'a> {
-        let fit = FitKind::from_name(score.source);
+        let fit = SeededKind::from_name(score.source);
         let is_personal = fit.is_some_and(|fit| fit.occasion == Occasion::Profile);
         let can_name_item = !is_personal || self.disclosure == HistoryDisclosure::Named;
         let from = if can_name_item { score.explanation_item } else { None };
-        let seed = from.and_then(|row| self.catalog.metadata(row));
+        let seed = from.and_then(|index| self.catalog.metadata(index));
         let key = match seed.filter(|seed| find_title(seed).is_some()) {
             Some(seed) => {
                 let is_similarity = fit
@@ -179,7 +180,7 @@ pub fn main_parameters(ranking: &RankingResult, texts: &TextCatalog) -> Vec<v1::
 /// Returns whether a pin or a boost has shaped the slate.
 pub fn has_shop_choice(ranking: &RankingResult) -> bool {
     let mut parameters = ranking.main_parameters.iter();
-    parameters.any(|it| [PinnedRow::NAME, source_table::BOOST].contains(&it.source))
+    parameters.any(|it| [PinnedItem::NAME, source_table::BOOST].contains(&it.source))
 }
 
 /// Converts the minimums that a slate could not reach to protobuf.
@@ -202,14 +203,14 @@ pub fn unmet_constraints_to_proto(ranking: &RankingResult) -> Vec<v1::FloorUnmet
 
 /// Converts the items that exploration inserted to protobuf. They are logged at home, and no answer shows them.
 pub fn explored_to_proto(ranking: &RankingResult, catalog: &dyn ItemLookup) -> Vec<ExploredItem> {
-    let to_proto = |explored: &ExploredRow| {
+    let to_proto = |explored: &ExplorationDraw| {
         Some(ExploredItem {
-            item: catalog.metadata(explored.row)?.id.to_string(),
+            item: catalog.metadata(explored.index)?.id.to_string(),
             place: u32::try_from(explored.place).ok()?,
             propensity: explored.propensity,
         })
     };
-    ranking.explored_rows.iter().filter_map(to_proto).collect()
+    ranking.explored_items.iter().filter_map(to_proto).collect()
 }
 
 #[cfg(test)]

@@ -7,12 +7,13 @@ use std::sync::Arc;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::Ratio;
 use bailiwick_core::ranking::{
-    ExplorationCandidate, ExplorationOptions, ItemLookup as _, ItemTrial, RowId, weigh_item_trials,
+    ExplorationCandidate, ExplorationOptions, ItemIndex, ItemLookup as _, ItemTrial,
+    weigh_item_trials,
 };
 use bailiwick_core::time::DAY_MS;
 
 use super::RecommendationInput;
-use super::popular::PopularRows;
+use super::popular::PopularityScores;
 use crate::catalog::CatalogView;
 
 /// The number of newest items among which exploration looks for candidates.
@@ -45,7 +46,7 @@ pub(super) fn build_exploration(
         return ExplorationOptions::default();
     }
 
-    let popular = request.popular.find_rows(catalog);
+    let popular = request.popular.find_scores(catalog);
     let trials = request.exposure.item_trials;
     let today = request.now.0.div_euclid(DAY_MS);
     let basis = (today, trials.map(|trials| trials.released_at));
@@ -62,26 +63,26 @@ pub(super) fn build_exploration(
 /// Returns the recent items, and then the newest others that have no released count.
 fn list_candidates(
     catalog: &CatalogView<'_>,
-    popular: &PopularRows,
+    popular: &PopularityScores,
     today: i64,
 ) -> Vec<ExplorationCandidate> {
     let filled_at = catalog.filled_at();
-    let find_date = |row: RowId| {
-        let item = catalog.metadata(row)?;
+    let find_date = |index: ItemIndex| {
+        let item = catalog.metadata(index)?;
         item.published.or(item.added.filter(|at| *at > filled_at))
     };
     let mut candidates = Vec::new();
-    for row in catalog.latest_rows().take(ITEMS_MAX) {
-        let is_recent = find_date(row) >= Some(UnixMillis((today - RECENT_DAYS) * DAY_MS));
-        if is_recent || popular.score(catalog, row).is_none() {
-            candidates.push(ExplorationCandidate { row, weight: 1, is_recent });
+    for index in catalog.latest_items().take(ITEMS_MAX) {
+        let is_recent = find_date(index) >= Some(UnixMillis((today - RECENT_DAYS) * DAY_MS));
+        if is_recent || popular.score(catalog, index).is_none() {
+            candidates.push(ExplorationCandidate { index, weight: 1, is_recent });
         }
     }
 
-    // Row numbers differ between nodes. Sorted by date and id, the items have one order on all nodes. So a repeated
+    // Indices differ between nodes. Sorted by date and id, the items have one order on all nodes. So a repeated
     // request draws the same items on any node.
     candidates.sort_by_key(|own| {
-        (Reverse(find_date(own.row)), catalog.metadata(own.row).map(|it| &it.id))
+        (Reverse(find_date(own.index)), catalog.metadata(own.index).map(|it| &it.id))
     });
     candidates
 }
@@ -92,11 +93,12 @@ fn weigh_candidates(
     trials: &ItemTrials,
 ) {
     // An item may have become sensitive since it was counted.
-    let find_trial = |row: RowId| {
-        let item = catalog.metadata(row).filter(|item| !item.is_sensitive)?;
+    let find_trial = |index: ItemIndex| {
+        let item = catalog.metadata(index).filter(|item| !item.is_sensitive)?;
         trials.by_item.get(&item.id.stable_hash()).copied()
     };
-    let own: Vec<_> = candidates.iter().map(|it| find_trial(it.row).unwrap_or_default()).collect();
+    let own: Vec<_> =
+        candidates.iter().map(|it| find_trial(it.index).unwrap_or_default()).collect();
     let recent_count = candidates.iter().filter(|it| it.is_recent).count();
     let pool_len = recent_count + ExplorationOptions::OLDER_ITEMS_MAX;
     let weights = weigh_item_trials(&own, trials.total, pool_len, trials.k_min);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bailiwick_core::policy::ListPurpose;
-use bailiwick_core::ranking::RowId;
+use bailiwick_core::ranking::ItemIndex;
 use bailiwick_core::time::DAY_MS;
 
 use super::RecommendationInput;
@@ -18,7 +18,7 @@ const HALF_LIFE_MS: f32 = 3.0 * DAY_MS as f32;
 const MAIL_HALF_LIFE_MS: f32 = 28.0 * DAY_MS as f32;
 
 /// The factors of the scores of one user's ignored items.
-pub(super) struct Fatigue(BTreeMap<RowId, f32>);
+pub(super) struct Fatigue(BTreeMap<ItemIndex, f32>);
 
 impl Fatigue {
     /// The name among the main parameters.
@@ -40,12 +40,12 @@ impl Fatigue {
         let half_life_ms = if is_mail { MAIL_HALF_LIFE_MS } else { HALF_LIFE_MS };
         let mut factors = BTreeMap::new();
         for (item, times) in &history.showings {
-            let Some(row) = catalog.find_row(item) else { continue };
+            let Some(index) = catalog.find_index(item) else { continue };
             let ignored = times.iter().filter(|at| Some(*at) > taken_at.get(item));
             let count: f32 =
                 ignored.map(|at| ((at.0 - now.0).min(0) as f32 / half_life_ms).exp2()).sum();
-            if count > 0.0 && request.can_use_row(catalog, row) {
-                factors.insert(row, SHOWING_FACTOR.powf(count).max(FACTOR_MIN));
+            if count > 0.0 && request.can_use_item(catalog, index) {
+                factors.insert(index, SHOWING_FACTOR.powf(count).max(FACTOR_MIN));
             }
         }
         Self(factors)
@@ -55,7 +55,7 @@ impl Fatigue {
         self.0.len()
     }
 
-    pub(super) fn find_factor(&self, row: RowId) -> f32 {
-        self.0.get(&row).copied().unwrap_or(1.0)
+    pub(super) fn find_factor(&self, index: ItemIndex) -> f32 {
+        self.0.get(&index).copied().unwrap_or(1.0)
     }
 }

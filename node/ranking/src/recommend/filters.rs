@@ -3,8 +3,8 @@
 use bailiwick_core::ids::ItemId;
 use bailiwick_core::policy::Signal;
 use bailiwick_core::ranking::{
-    AttributeCondition, AttributeFilter, CandidateFilter, ExcludedRowsFilter, ExpiryFilter,
-    JurisdictionFilter, MinAgeFilter, RowId, RowSet, UnavailableFilter,
+    AttributeCondition, AttributeFilter, CandidateFilter, ExcludedItemsFilter, ExpiryFilter,
+    ItemIndex, ItemSet, JurisdictionFilter, MinAgeFilter, UnavailableFilter,
 };
 use bailiwick_proto::validate::EventKind;
 use bailiwick_raft::mutant::{Mutant, is_planted};
@@ -12,15 +12,15 @@ use bailiwick_raft::mutant::{Mutant, is_planted};
 use super::evidence::Evidence;
 use super::playback::Playback;
 use super::row::{HiddenEvents, RequestedRow};
-use super::{RecommendationInput, items_to_rows};
-use crate::catalog::{CatalogView, PassingRows};
+use super::{RecommendationInput, ids_to_indices};
+use crate::catalog::{CatalogView, PassingItems};
 
-/// Returns the rows that the request's filter, the row's filter and the candidates leave. `None` stands for all.
-pub(super) fn find_passing_rows(
+/// Returns the items that the request's filter, the row's filter and the candidates leave. `None` stands for all.
+pub(super) fn find_passing_items(
     request: &RecommendationInput<'_>,
     row: &RequestedRow<'_>,
     catalog: &CatalogView<'_>,
-) -> Option<PassingRows> {
+) -> Option<PassingItems> {
     let query = request.query;
     // The category in view can't lead a row that has one order, so it narrows that row.
     let is_narrowed = RequestedRow::is_plain(row.kind) && request.can_use_context();
@@ -33,50 +33,54 @@ pub(super) fn find_passing_rows(
     let filter = AttributeFilter { conditions: conditions.chain(category).collect() };
     let passing = (!filter.conditions.is_empty()).then(|| catalog.find_passing(filter));
     let Some(candidates) = &query.candidates else { return passing };
-    let candidates = items_to_rows(catalog, candidates).into_iter();
-    Some(candidates.filter(|row| passing.as_ref().is_none_or(|rows| rows.contains(*row))).collect())
+    let candidates = ids_to_indices(catalog, candidates).into_iter();
+    Some(
+        candidates
+            .filter(|index| passing.as_ref().is_none_or(|indices| indices.contains(*index)))
+            .collect(),
+    )
 }
 
-/// Returns all rows of the history, if the request hides them.
-pub(super) fn find_seen_rows(
+/// Returns all items of the history, if the request hides them.
+pub(super) fn find_seen_items(
     request: &RecommendationInput<'_>,
     row: &RequestedRow<'_>,
     catalog: &CatalogView<'_>,
-) -> Option<RowSet> {
+) -> Option<ItemSet> {
     // Seen items are behavior. Without that signal, the app may send `exclude`.
     let is_hidden = matches!(row.hidden_events(request), HiddenEvents::All)
         && request.decision.granted_signals.contains(Signal::Behavior);
     let find = || find_usable_set(request, catalog, request.history.list_items());
-    is_hidden.then(|| request.find_history_rows(catalog).seen.get_or_init(find).clone())
+    is_hidden.then(|| request.resolve_history(catalog).seen.get_or_init(find).clone())
 }
 
 fn find_usable_set<'a>(
     request: &RecommendationInput<'_>,
     catalog: &CatalogView<'_>,
     items: impl Iterator<Item = &'a ItemId>,
-) -> RowSet {
-    let rows = items.filter_map(|item| catalog.find_row(item));
-    rows.filter(|row| request.can_use_row(catalog, *row)).collect()
+) -> ItemSet {
+    let indices = items.filter_map(|item| catalog.find_index(item));
+    indices.filter(|index| request.can_use_item(catalog, *index)).collect()
 }
 
-pub(super) fn find_blocked_rows(
+pub(super) fn find_blocked_items(
     request: &RecommendationInput<'_>,
     catalog: &CatalogView<'_>,
-) -> RowSet {
+) -> ItemSet {
     // A dislike from an early release, or one beyond the limit of blocks, is only in the profile.
     let dislikes = request.history.explicit.iter().filter(|own| own.kind == EventKind::Dislike);
     let blocked = request.history.blocked.iter().chain(dislikes.map(|own| &own.item));
-    let find = || RowSet::from_iter(items_to_rows(catalog, blocked));
-    request.find_history_rows(catalog).blocked.get_or_init(find).clone()
+    let find = || ItemSet::from_iter(ids_to_indices(catalog, blocked));
+    request.resolve_history(catalog).blocked.get_or_init(find).clone()
 }
 
 /// Returns the filters that ask only what an item is, and not what the user did with it.
 pub(super) fn build_item_filters(
     request: &RecommendationInput<'_>,
-    passing: Option<PassingRows>,
+    passing: Option<PassingItems>,
 ) -> Vec<Box<dyn CandidateFilter>> {
     let mut filters: Vec<Box<dyn CandidateFilter>> =
-        passing.map(|rows| Box::new(rows) as _).into_iter().collect();
+        passing.map(|indices| Box::new(indices) as _).into_iter().collect();
     filters.extend([
         Box::new(UnavailableFilter) as Box<dyn CandidateFilter>,
         Box::new(ExpiryFilter { now: request.now }),
@@ -86,15 +90,15 @@ pub(super) fn build_item_filters(
     filters
 }
 
-/// The rows that stay out of a slate, since the user has them already or does not want them.
-pub(super) struct HiddenRows {
+/// The items that stay out of a slate, since the user has them already or does not want them.
+pub(super) struct HiddenItems {
     /// The items in view and in the session.
-    current: Vec<RowId>,
-    blocked: RowSet,
-    seen: RowSet,
+    current: Vec<ItemIndex>,
+    blocked: ItemSet,
+    seen: ItemSet,
 }
 
-impl HiddenRows {
+impl HiddenItems {
     pub(super) fn from_request(
         request: &RecommendationInput<'_>,
         row: &RequestedRow<'_>,
@@ -105,21 +109,21 @@ impl HiddenRows {
         let query = request.query;
         let mut current = Vec::new();
         if query.candidates.is_none() {
-            current.extend(items_to_rows(catalog, query.item.iter().chain(&query.items)));
+            current.extend(ids_to_indices(catalog, query.item.iter().chain(&query.items)));
             if !row.kind.is_own_history() && !row.is_hiding_nothing(request) {
-                current.extend(items_to_rows(catalog, &query.session));
+                current.extend(ids_to_indices(catalog, &query.session));
             }
         }
         let seen = match row.hidden_events(request) {
             HiddenEvents::All => {
-                let seen = find_seen_rows(request, row, catalog).unwrap_or_default();
+                let seen = find_seen_items(request, row, catalog).unwrap_or_default();
                 // The episode that is due stands for its series, also if the user has begun it.
                 match playback {
                     Some(own) => seen
                         .as_slice()
                         .iter()
                         .copied()
-                        .filter(|row| !own.is_due_episode(*row))
+                        .filter(|index| !own.is_due_episode(*index))
                         .collect(),
                     None => seen,
                 }
@@ -135,14 +139,14 @@ impl HiddenRows {
                     .as_slice()
                     .iter()
                     .copied()
-                    .filter(|row| !evidence.is_bought_again(*row))
+                    .filter(|index| !evidence.is_bought_again(*index))
                     .collect()
             }
         };
-        Self { current, blocked: find_blocked_rows(request, catalog), seen }
+        Self { current, blocked: find_blocked_items(request, catalog), seen }
     }
 
-    pub(super) fn list_rows(&self) -> impl Iterator<Item = RowId> {
+    pub(super) fn list_indices(&self) -> impl Iterator<Item = ItemIndex> {
         self.current.iter().chain(self.blocked.as_slice()).chain(self.seen.as_slice()).copied()
     }
 }
@@ -150,20 +154,20 @@ impl HiddenRows {
 pub(super) fn build_filters(
     request: &RecommendationInput<'_>,
     catalog: &CatalogView<'_>,
-    passing: Option<PassingRows>,
-    HiddenRows { current: mut named, blocked, seen }: HiddenRows,
+    passing: Option<PassingItems>,
+    HiddenItems { current: mut named, blocked, seen }: HiddenItems,
 ) -> Vec<Box<dyn CandidateFilter>> {
-    named.extend(items_to_rows(catalog, &request.query.exclude));
+    named.extend(ids_to_indices(catalog, &request.query.exclude));
     if is_planted(Mutant::ShowExcluded) {
         named.clear();
     }
     let mut filters = build_item_filters(request, passing);
-    for (reason, rows) in
-        [("excluded", RowSet::from_iter(named)), ("blocked", blocked), ("seen", seen)]
+    for (reason, indices) in
+        [("excluded", ItemSet::from_iter(named)), ("blocked", blocked), ("seen", seen)]
     {
         filters.extend(
-            (!rows.as_slice().is_empty())
-                .then(|| Box::new(ExcludedRowsFilter { reason, rows }) as _),
+            (!indices.as_slice().is_empty())
+                .then(|| Box::new(ExcludedItemsFilter { reason, indices }) as _),
         );
     }
     filters.extend((request.shown.len() > 0).then(|| Box::new(request.shown.clone()) as _));

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bailiwick_core::hash::sha256_of;
-use bailiwick_core::ranking::{ItemLookup as _, ItemMetadata, RowGrouping, RowId};
+use bailiwick_core::ranking::{ItemGrouping, ItemIndex, ItemLookup as _, ItemMetadata};
 use bailiwick_learning::fold_text;
 
 use super::playback::Playback;
@@ -85,22 +85,22 @@ pub(super) struct ItemGroups<'a> {
     shown: &'a ShownItems,
     /// The titles of the items that the user has before them, or has had.
     known_titles: BTreeSet<u64>,
-    /// The groups so far. Each source asks for the same rows.
-    groups: RefCell<BTreeMap<RowId, Option<u64>>>,
+    /// The groups so far. Each source asks for the same items.
+    groups: RefCell<BTreeMap<ItemIndex, Option<u64>>>,
 }
 
 impl<'a> ItemGroups<'a> {
-    /// With `distinct: title`, the copies of the `known` rows stay out too.
+    /// With `distinct: title`, the copies of the `known` items stay out too.
     pub(super) fn new(
         request: &RecommendationInput<'a>,
         rule: GroupRule,
         catalog: &'a CatalogView<'a>,
         playback: Option<&'a Playback<'a>>,
-        known: impl Iterator<Item = RowId>,
+        known: impl Iterator<Item = ItemIndex>,
     ) -> Self {
         let mut known_titles = BTreeSet::new();
         if rule.distinct.as_deref() == Some(TITLE) {
-            known_titles.extend(known.filter_map(|row| hash_title(catalog.metadata(row)?)));
+            known_titles.extend(known.filter_map(|index| hash_title(catalog.metadata(index)?)));
         }
         let playback = playback.filter(|_| rule.has_series);
         Self {
@@ -114,18 +114,18 @@ impl<'a> ItemGroups<'a> {
     }
 }
 
-impl RowGrouping for ItemGroups<'_> {
-    fn find_offer(&self, row: RowId) -> Option<RowId> {
-        let row = self.playback.map_or(Some(row), |playback| playback.find_offer(row))?;
+impl ItemGrouping for ItemGroups<'_> {
+    fn find_offer(&self, index: ItemIndex) -> Option<ItemIndex> {
+        let index = self.playback.map_or(Some(index), |playback| playback.find_offer(index))?;
         if self.known_titles.is_empty() && self.shown.len() == 0 {
-            return Some(row);
+            return Some(index);
         }
         let is_taken = |group| self.known_titles.contains(&group) || self.shown.has_group(group);
-        (!self.find_group(row).is_some_and(is_taken)).then_some(row)
+        (!self.find_group(index).is_some_and(is_taken)).then_some(index)
     }
 
-    fn find_group(&self, row: RowId) -> Option<u64> {
-        let find = || self.rule.find_group(self.catalog.metadata(row)?);
-        *self.groups.borrow_mut().entry(row).or_insert_with(find)
+    fn find_group(&self, index: ItemIndex) -> Option<u64> {
+        let find = || self.rule.find_group(self.catalog.metadata(index)?);
+        *self.groups.borrow_mut().entry(index).or_insert_with(find)
     }
 }

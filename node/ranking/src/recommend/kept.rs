@@ -8,7 +8,7 @@ use std::sync::{Arc, OnceLock};
 
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::{AlgorithmVariant, CountFloors, ListPurpose, SignalSet};
-use bailiwick_core::ranking::{RowId, RowSet};
+use bailiwick_core::ranking::{ItemIndex, ItemSet};
 use parking_lot::Mutex;
 
 use super::fatigue::Fatigue;
@@ -44,12 +44,12 @@ impl<B: PartialEq, T> KeptValue<B, T> {
     }
 }
 
-/// Everything besides the history that [`HistoryRows`] depend on.
+/// Everything besides the history that [`ResolvedHistory`] depends on.
 #[derive(PartialEq)]
 struct HistoryBasis {
     catalog_revision: u64,
     hidden_from: Option<UnixMillis>,
-    /// The generation of the item index, and the width of its searches.
+    /// The generation of the vector index, and the width of its searches.
     index_state: Option<(u64, usize)>,
     faded_to: UnixMillis,
     variant: AlgorithmVariant,
@@ -58,12 +58,12 @@ struct HistoryBasis {
     purpose: ListPurpose,
 }
 
-/// The rows of a history. Each part is derived when a request first needs it.
+/// A history, resolved to item indices. Each part is derived when a request first needs it.
 #[derive(Default)]
-pub(super) struct HistoryRows {
+pub(super) struct ResolvedHistory {
     pub(super) seeds: OnceLock<Arc<SeedItems>>,
-    pub(super) seen: OnceLock<RowSet>,
-    pub(super) blocked: OnceLock<RowSet>,
+    pub(super) seen: OnceLock<ItemSet>,
+    pub(super) blocked: OnceLock<ItemSet>,
     pub(super) fatigue: OnceLock<Arc<Fatigue>>,
 }
 
@@ -71,12 +71,12 @@ pub(super) struct HistoryRows {
 #[derive(Default)]
 pub struct KeptHistory {
     history: UserHistory,
-    rows: KeptValue<HistoryBasis, HistoryRows>,
+    resolved: KeptValue<HistoryBasis, ResolvedHistory>,
 }
 
 impl From<UserHistory> for KeptHistory {
     fn from(history: UserHistory) -> Self {
-        Self { history, rows: KeptValue::default() }
+        Self { history, resolved: KeptValue::default() }
     }
 }
 
@@ -91,11 +91,14 @@ impl Deref for KeptHistory {
 impl KeptHistory {
     /// Returns the bytes of the derived data, without those of the history itself.
     pub fn count_derived_bytes(&self) -> usize {
-        let Some(rows) = self.rows.get_last() else { return 0 };
-        let sets = [&rows.seen, &rows.blocked].into_iter().filter_map(OnceLock::get);
+        let Some(resolved) = self.resolved.get_last() else { return 0 };
+        let sets = [&resolved.seen, &resolved.blocked].into_iter().filter_map(OnceLock::get);
         sets.map(|set| size_of_val(set.as_slice())).sum::<usize>()
-            + rows.seeds.get().map_or(0, |seeds| seeds.count_bytes())
-            + rows.fatigue.get().map_or(0, |it| it.count_items() * size_of::<(RowId, f32)>())
+            + resolved.seeds.get().map_or(0, |seeds| seeds.count_bytes())
+            + resolved
+                .fatigue
+                .get()
+                .map_or(0, |it| it.count_items() * size_of::<(ItemIndex, f32)>())
     }
 }
 
@@ -105,17 +108,17 @@ impl RecommendationInput<'_> {
         self.now.plus_ms(FADING_STEP_MS - self.now.0.rem_euclid(FADING_STEP_MS))
     }
 
-    pub(super) fn find_history_rows(&self, catalog: &CatalogView<'_>) -> Arc<HistoryRows> {
+    pub(super) fn resolve_history(&self, catalog: &CatalogView<'_>) -> Arc<ResolvedHistory> {
         let basis = HistoryBasis {
             catalog_revision: catalog.revision(),
             hidden_from: catalog.hidden_from(),
-            index_state: catalog.item_index().map(|index| (index.generation(), index.ef())),
+            index_state: catalog.vector_index().map(|index| (index.generation(), index.ef())),
             faded_to: self.faded_to(),
             variant: self.decision.variant,
             granted_signals: self.decision.granted_signals,
             floors: self.floors,
             purpose: self.query.purpose,
         };
-        self.history.rows.get_or_derive(basis, HistoryRows::default)
+        self.history.resolved.get_or_derive(basis, ResolvedHistory::default)
     }
 }

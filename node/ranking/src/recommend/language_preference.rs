@@ -2,7 +2,7 @@
 
 use bailiwick_core::policy::Signal;
 use bailiwick_core::ranking::{
-    AttributeCondition, AttributeFilter, ItemLookup as _, Occasion, RowId, tag_to_language,
+    AttributeCondition, AttributeFilter, ItemIndex, ItemLookup as _, Occasion, tag_to_language,
     tag_to_language_key,
 };
 use bailiwick_proto::validate::RowKind;
@@ -131,22 +131,22 @@ impl<'a> LanguagePreference<'a> {
         })
     }
 
-    pub(super) fn weigh_row(&self, catalog: &CatalogView<'_>, row: RowId) -> f32 {
-        let Some(own) = find_language(catalog, row) else { return self.no_language };
+    pub(super) fn weigh_item(&self, catalog: &CatalogView<'_>, index: ItemIndex) -> f32 {
+        let Some(own) = find_language(catalog, index) else { return self.no_language };
         let known = self.weights.iter().find(|(language, _)| language.eq_ignore_ascii_case(own));
         known.map_or(self.other_language, |(_, weight)| *weight)
     }
 }
 
-fn find_language<'a>(catalog: &'a CatalogView<'_>, row: RowId) -> Option<&'a str> {
-    catalog.metadata(row)?.language.as_deref().map(tag_to_language)
+fn find_language<'a>(catalog: &'a CatalogView<'_>, index: ItemIndex) -> Option<&'a str> {
+    catalog.metadata(index)?.language.as_deref().map(tag_to_language)
 }
 
 /// Returns the number of seeds in each language. Disliked ones don't count.
 fn count_languages<'a>(seeds: &SeedItems, catalog: &'a CatalogView<'_>) -> Vec<(&'a str, f32)> {
     let mut counts = Vec::new();
     for seed in seeds.items.iter().filter(|seed| seed.weight > 0.0) {
-        if let Some(language) = find_language(catalog, seed.row) {
+        if let Some(language) = find_language(catalog, seed.index) {
             *find_entry(&mut counts, language) += 1.0;
         }
     }

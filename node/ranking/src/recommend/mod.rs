@@ -7,7 +7,6 @@ mod explain;
 mod exploration;
 mod fatigue;
 mod filters;
-mod fit;
 mod groups;
 mod history;
 mod kept;
@@ -21,6 +20,7 @@ mod quality;
 mod reasons;
 mod row;
 mod scorer;
+mod seeded;
 mod seeds;
 mod shared;
 mod source_table;
@@ -45,9 +45,9 @@ use std::sync::Arc;
 use bailiwick_core::ids::{ItemId, Jurisdiction, UnixMillis};
 use bailiwick_core::policy::{AlgorithmVariant, CountFloors, Decision, Ratio, Signal};
 use bailiwick_core::ranking::{
-    CategoryDistribution, ExplorationOptions, ObjectiveContext, Occasion, RankingParameter,
-    RankingRequest, RankingResult, RowGrouping, RowId, ScoredItem, SlateConstraints,
-    SlateObjectives, rank_grouped_items,
+    CategoryDistribution, ExplorationOptions, ItemGrouping, ItemIndex, ObjectiveContext, Occasion,
+    RankingParameter, RankingRequest, RankingResult, ScoredItem, SlateConstraints, SlateObjectives,
+    rank_grouped_items,
 };
 use bailiwick_core::report::CreatorDebts;
 use bailiwick_core::rng::CounterRng;
@@ -59,7 +59,7 @@ use tokio::task::block_in_place;
 use crate::catalog::CatalogView;
 use evidence::{Evidence, is_from_elsewhere};
 use exploration::build_exploration;
-use filters::{HiddenRows, build_filters};
+use filters::{HiddenItems, build_filters};
 use groups::{GroupRule, ItemGroups};
 use language_preference::LanguagePreference;
 use plan::RankingPlan;
@@ -112,19 +112,19 @@ pub struct RecommendationInput<'a> {
 }
 
 impl RecommendationInput<'_> {
-    /// Returns whether the user's interest in a row may shape the slate. A sensitive item needs `sen`.
-    fn can_use_row(&self, catalog: &CatalogView<'_>, row: RowId) -> bool {
-        self.decision.granted_signals.contains(Signal::Sensitive) || !catalog.is_sensitive(row)
+    /// Returns whether the user's interest in an item may shape the slate. A sensitive item needs `sen`.
+    fn can_use_item(&self, catalog: &CatalogView<'_>, index: ItemIndex) -> bool {
+        self.decision.granted_signals.contains(Signal::Sensitive) || !catalog.is_sensitive(index)
     }
 
     fn can_use_context(&self) -> bool {
         self.decision.variant.required_signals().contains(Signal::Context)
     }
 
-    fn find_usable_rows(&self, catalog: &CatalogView<'_>, items: &[ItemId]) -> Vec<RowId> {
-        let mut rows = items_to_rows(catalog, items);
-        rows.retain(|row| self.can_use_row(catalog, *row));
-        rows
+    fn find_usable_items(&self, catalog: &CatalogView<'_>, items: &[ItemId]) -> Vec<ItemIndex> {
+        let mut indices = ids_to_indices(catalog, items);
+        indices.retain(|index| self.can_use_item(catalog, *index));
+        indices
     }
 }
 
@@ -205,13 +205,14 @@ fn rank_row(
     if let Some(languages) = &languages {
         sources = prefer_languages(sources, catalog, languages);
     }
-    let hidden = HiddenRows::from_request(request, &row, &evidence, playback.as_ref());
-    let groups = GroupRule::from_request(request, catalog)
-        .map(|rule| ItemGroups::new(request, rule, catalog, playback.as_ref(), hidden.list_rows()));
-    let groups = groups.as_ref().map(|groups| groups as &dyn RowGrouping);
+    let hidden = HiddenItems::from_request(request, &row, &evidence, playback.as_ref());
+    let groups = GroupRule::from_request(request, catalog).map(|rule| {
+        ItemGroups::new(request, rule, catalog, playback.as_ref(), hidden.list_indices())
+    });
+    let groups = groups.as_ref().map(|groups| groups as &dyn ItemGrouping);
     let filters = build_filters(request, catalog, plan.passing.clone(), hidden);
     let mut result = if row::is_led_by_follows(request, row.kind)
-        && let follows = request.find_usable_rows(catalog, &request.history.follows)
+        && let follows = request.find_usable_items(catalog, &request.history.follows)
         && let Some(followed) =
             FollowedSource::from_follows(catalog, &follows, &filters, rules.limit)
     {
@@ -230,14 +231,14 @@ fn rank_row(
         result.main_parameters.push(RankingParameter { source, weight: 0.0 });
     }
     let has_foreign_score = |item: &ScoredItem| {
-        item.contributions.iter().any(|(score, _)| is_from_elsewhere(catalog, item.row, score))
+        item.contributions.iter().any(|(score, _)| is_from_elsewhere(catalog, item.index, score))
     };
     if !result.main_parameters.is_empty() && result.items.iter().any(has_foreign_score) {
         result.main_parameters.push(RankingParameter { source: "other_regions", weight: 0.0 });
     }
     // A sensitive item in view brings similar ones, but no reason names it.
     for (score, _) in result.items.iter_mut().flat_map(|item| &mut item.contributions) {
-        score.explanation_item.take_if(|row| !request.can_use_row(catalog, *row));
+        score.explanation_item.take_if(|index| !request.can_use_item(catalog, *index));
     }
     result
 }
@@ -254,11 +255,11 @@ fn slate_constraints(decision: &Decision, plan: &RankingPlan<'_>) -> SlateConstr
     }
 }
 
-fn items_to_rows<'a>(
+fn ids_to_indices<'a>(
     catalog: &CatalogView<'_>,
     items: impl IntoIterator<Item = &'a ItemId>,
-) -> Vec<RowId> {
-    items.into_iter().filter_map(|item| catalog.find_row(item)).collect()
+) -> Vec<ItemIndex> {
+    items.into_iter().filter_map(|item| catalog.find_index(item)).collect()
 }
 
 #[cfg(test)]

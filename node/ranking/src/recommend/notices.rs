@@ -52,7 +52,7 @@ fn lacks_users(
         RowKind::Popular | RowKind::Trending | RowKind::Together | RowKind::Cart => true,
         RowKind::ForYou => {
             query.filter.conditions().next().is_none()
-                && request.popular.find_rows(catalog).is_empty()
+                && request.popular.find_scores(catalog).is_empty()
         }
         RowKind::Similar | RowKind::Related | RowKind::New | RowKind::Again | RowKind::Continue => {
             false
@@ -72,7 +72,7 @@ fn describe_lack(
     kind: RowKind,
 ) -> String {
     let SupportFloor { item_min, pair_min } = request.floors.for_ordinary_items();
-    let has_counts = !request.popular.find_rows(catalog).is_empty();
+    let has_counts = !request.popular.find_scores(catalog).is_empty();
     match kind {
         RowKind::Popular if has_counts => format!(
             "the items with {item_min} users or more are all filtered out, hidden or unavailable"
@@ -117,7 +117,7 @@ pub fn list_notices(
         ("context.items", &query.items),
         ("candidates", query.candidates.as_deref().unwrap_or_default()),
     ] {
-        let unknown = ids.iter().filter(|id| catalog.find_row(id).is_none()).count();
+        let unknown = ids.iter().filter(|id| catalog.find_index(id).is_none()).count();
         if unknown > 0 {
             notices.push(build_notice(
                 "unknown_items",

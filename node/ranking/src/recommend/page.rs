@@ -2,7 +2,7 @@
 
 use bailiwick_core::limits::PAGED_ITEMS_MAX;
 use bailiwick_core::ranking::{
-    CandidateFilter, ItemLookup as _, ItemMetadata, RankingResult, RowId,
+    CandidateFilter, ItemIndex, ItemLookup as _, ItemMetadata, RankingResult,
 };
 
 use super::RecommendationInput;
@@ -61,7 +61,7 @@ impl ShownItems {
     ) -> Self {
         let rule = GroupRule::from_request(request, catalog);
         let mut shown = request.shown.clone();
-        for item in page.items.iter().filter_map(|item| catalog.metadata(item.row)) {
+        for item in page.items.iter().filter_map(|item| catalog.metadata(item.index)) {
             shown.items.push(shorten_hash(item.id.stable_hash()));
             shown
                 .groups
@@ -78,7 +78,7 @@ impl CandidateFilter for ShownItems {
         "shown"
     }
 
-    fn is_allowed(&self, _: RowId, item: &ItemMetadata) -> bool {
+    fn is_allowed(&self, _: ItemIndex, item: &ItemMetadata) -> bool {
         self.items.binary_search(&shorten_hash(item.id.stable_hash())).is_err()
     }
 }

@@ -5,26 +5,26 @@ use std::sync::Arc;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::{AlgorithmVariant, Signal, SignalSet};
 use bailiwick_core::ranking::{
-    BlendPart, Blends, CandidateSource, CategoryDistribution, FitScale, FitScales, ItemLookup as _,
-    Occasion, RowId, RowSet,
+    BlendPart, Blends, CandidateSource, CategoryDistribution, ItemIndex, ItemLookup as _, ItemSet,
+    Occasion, RelevanceScale, RelevanceScales,
 };
 use bailiwick_proto::validate::{RowBoost, RowKind};
 
 use super::evidence::{Evidence, NeighborKind};
-use super::filters::{find_blocked_rows, find_passing_rows, find_seen_rows};
-use super::fit::{FitSource, SearchBounds};
+use super::filters::{find_blocked_items, find_passing_items, find_seen_items};
 use super::playback::Playback;
-use super::popular::PopularRows;
+use super::popular::PopularityScores;
 use super::row::RequestedRow;
+use super::seeded::{SearchBounds, SeededSource};
 use super::seeds::SeedItems;
 use super::sources::{
     AgainSource, BoostSource, CallerOrderSource, CategorySource, EditorialSource, InterestSource,
     KindSource, LatestSource, OwnPurchases, PopularSource, QuerySource, RepeatSource, ReturnSource,
     RowKinship, SalesSource, TrendSource,
 };
-use super::{PastInteraction, RecommendationInput, items_to_rows};
-use crate::catalog::PassingRows;
-use crate::recommend::source_table::{FIT_KINDS, FitKind};
+use super::{PastInteraction, RecommendationInput, ids_to_indices};
+use crate::catalog::PassingItems;
+use crate::recommend::source_table::{SEEDED_KINDS, SeededKind};
 
 /// The weight of the profile beside a session.
 const BESIDE_SESSION_SHARE: f32 = 0.5;
@@ -42,12 +42,12 @@ pub(super) struct RankingPlan<'a> {
     pub(super) evidence: &'a Evidence<'a>,
     /// The seeds that the variant allows. None is empty, and the first leads.
     seed_sets: Vec<Arc<SeedItems>>,
-    /// All rows of the history, if the request hides them.
-    seen: Option<RowSet>,
-    /// The rows of the session, if it leads and the request keeps them.
-    returning: Option<RowSet>,
-    /// The only rows that can pass the filters.
-    pub(super) passing: Option<PassingRows>,
+    /// All items of the history, if the request hides them.
+    seen: Option<ItemSet>,
+    /// The items of the session, if it leads and the request keeps them.
+    returning: Option<ItemSet>,
+    /// The only items that can pass the filters.
+    pub(super) passing: Option<PassingItems>,
     pub(super) row_kind: RowKind,
     pub(super) kinship: Option<RowKinship<'a>>,
     /// The user's purchases that may raise their items.
@@ -65,7 +65,7 @@ impl<'a> RankingPlan<'a> {
         seed_sets.retain(|seeds| !seeds.items.is_empty());
         let leading = seed_sets.first().filter(|seeds| seeds.occasion != Occasion::Profile);
         let latest = leading.and_then(|seeds| seeds.items.first());
-        let trend_share = latest.map_or(1.0, |seed| evidence.trend_share_beside(seed.row));
+        let trend_share = latest.map_or(1.0, |seed| evidence.trend_share_beside(seed.index));
         Self {
             evidence,
             seed_sets,
@@ -101,9 +101,9 @@ impl<'a> RankingPlan<'a> {
         let session = seed_sets.first().filter(|seeds| seeds.occasion == Occasion::Session);
         let returning = session.filter(|_| row.is_hiding_nothing(request));
         let plan = Self {
-            returning: returning.map(|seeds| seeds.items.iter().map(|seed| seed.row).collect()),
-            passing: find_passing_rows(request, row, evidence.catalog),
-            seen: find_seen_rows(request, row, evidence.catalog),
+            returning: returning.map(|seeds| seeds.items.iter().map(|seed| seed.index).collect()),
+            passing: find_passing_items(request, row, evidence.catalog),
+            seen: find_seen_items(request, row, evidence.catalog),
             boosts: &row.boosts,
             candidates_weight: request.query.candidates_weight,
             vector_share: row.definition.vector_share.map(|share| share.get()),
@@ -112,7 +112,7 @@ impl<'a> RankingPlan<'a> {
         if !row.ranks_by_purchases(request) {
             return plan;
         }
-        let can_use = |row| request.can_use_row(evidence.catalog, row);
+        let can_use = |index| request.can_use_item(evidence.catalog, index);
         plan.with_purchases(&request.history.behavior, request.faded_to(), can_use)
     }
 
@@ -129,19 +129,20 @@ impl<'a> RankingPlan<'a> {
         self,
         history: &[PastInteraction],
         now: UnixMillis,
-        can_use: impl Fn(RowId) -> bool,
+        can_use: impl Fn(ItemIndex) -> bool,
     ) -> Self {
-        let is_wanted = |row| {
-            can_use(row) && (self.row_kind == RowKind::Again || self.evidence.is_bought_again(row))
+        let is_wanted = |index| {
+            can_use(index)
+                && (self.row_kind == RowKind::Again || self.evidence.is_bought_again(index))
         };
         let purchases = OwnPurchases::from_history(history, self.evidence, now, &is_wanted);
         Self { purchases, ..self }
     }
 
     /// Returns the logarithms of an item's scales.
-    pub(super) fn find_scales(&self, row: RowId) -> FitScales {
-        let need = self.kinship.as_ref().map_or(1.0, |kinship| kinship.find_need(row));
-        self.evidence.sales_scales(row).with(FitScale::Variety, need.ln())
+    pub(super) fn find_scales(&self, index: ItemIndex) -> RelevanceScales {
+        let need = self.kinship.as_ref().map_or(1.0, |kinship| kinship.find_need(index));
+        self.evidence.sales_scales(index).with(RelevanceScale::Variety, need.ln())
     }
 
     /// Returns the weight of a part whose source has no seeds of its own.
@@ -169,31 +170,31 @@ impl<'a> RankingPlan<'a> {
             _ => (Signal::Behavior, &history.behavior[..]),
         };
         // A blocked item is no seed. A dislike blocks too, and still counts against items like it.
-        let blocked = find_blocked_rows(request, catalog);
-        let profile = Arc::clone(request.find_history_rows(catalog).seeds.get_or_init(|| {
+        let blocked = find_blocked_items(request, catalog);
+        let profile = Arc::clone(request.resolve_history(catalog).seeds.get_or_init(|| {
             let interactions = history.explicit.iter().chain(behavior).filter(|own| {
                 own.weight < 0.0
                     || blocked.as_slice().is_empty()
-                    || catalog.find_row(&own.item).is_some_and(|row| !blocked.contains(row))
+                    || catalog.find_index(&own.item).is_some_and(|index| !blocked.contains(index))
             });
             let mut seeds =
                 SeedItems::from_history(signal, interactions, catalog, request.faded_to());
-            seeds.items.retain(|seed| request.can_use_row(catalog, seed.row));
+            seeds.items.retain(|seed| request.can_use_item(catalog, seed.index));
             Arc::new(seeds)
         }));
-        let mut session = request.find_usable_rows(catalog, &request.query.session);
-        session.retain(|row| !blocked.contains(*row));
+        let mut session = request.find_usable_items(catalog, &request.query.session);
+        session.retain(|index| !blocked.contains(*index));
         let session = SeedItems::from_session(&session);
         let item = &request.query.item;
         let uses_cart = kind == RowKind::Cart || item.is_none();
         let cart = if uses_cart { request.query.items.as_slice() } else { &[] };
         // An item that nothing is related to would lead a slate of popular items.
-        let mut in_view = items_to_rows(catalog, item.iter().chain(cart));
+        let mut in_view = ids_to_indices(catalog, item.iter().chain(cart));
         let mut seen = std::collections::BTreeSet::new();
         let has_alternatives =
-            |row| kind == RowKind::Similar && catalog.texts().has_alternatives(row);
-        in_view.retain(|row| {
-            seen.insert(*row) && (evidence.has_neighbors(*row) || has_alternatives(*row))
+            |index| kind == RowKind::Similar && catalog.texts().has_alternatives(index);
+        in_view.retain(|index| {
+            seen.insert(*index) && (evidence.has_neighbors(*index) || has_alternatives(*index))
         });
         [SeedItems::from_viewed_items(in_view).into(), session.into(), profile]
     }
@@ -210,7 +211,7 @@ impl<'a> RankingPlan<'a> {
     /// Returns whether no list knows any of the leading seeds.
     pub(super) fn has_only_cold_seeds(&self) -> bool {
         let mut seeds = self.seed_sets.first().into_iter().flat_map(|seeds| &seeds.items);
-        !seeds.any(|seed| self.evidence.has_lists(seed.row))
+        !seeds.any(|seed| self.evidence.has_lists(seed.index))
     }
 
     /// Returns the weight of uploaded vectors in `similar`, 0 to 1.
@@ -226,13 +227,13 @@ impl<'a> RankingPlan<'a> {
     pub(super) fn has_leading_neighbors(&self) -> bool {
         let Some(lists) = self.evidence.lists else { return false };
         let mut seeds = self.seed_sets.first().into_iter().flat_map(|seeds| &seeds.items);
-        seeds.any(|seed| lists.has_neighbors(NeighborKind::Adjacent, seed.row))
+        seeds.any(|seed| lists.has_neighbors(NeighborKind::Adjacent, seed.index))
     }
 
     /// Returns whether one of the leading seeds has an uploaded vector.
     fn has_leading_vector(&self) -> bool {
         let mut seeds = self.seed_sets.first().into_iter().flat_map(|seeds| &seeds.items);
-        seeds.any(|seed| self.evidence.catalog.vector(seed.row).is_some())
+        seeds.any(|seed| self.evidence.catalog.vector(seed.index).is_some())
     }
 
     /// Returns the mix of categories in the user's history, or else in the session.
@@ -240,21 +241,23 @@ impl<'a> RankingPlan<'a> {
         let personal =
             self.seed_sets.iter().rev().filter(|seeds| seeds.occasion != Occasion::InView);
         let mut mixes = personal.map(|seeds| {
-            CategoryDistribution::from_rows(self.evidence.catalog, seeds.weighted_rows())
+            CategoryDistribution::from_items(self.evidence.catalog, seeds.weighted_items())
         });
         mixes.find(|mix| !mix.is_empty()).unwrap_or_default()
     }
 
-    pub(super) fn list_fits(&self) -> impl Iterator<Item = (&'static FitKind, &SeedItems)> {
+    pub(super) fn list_seeded_kinds(
+        &self,
+    ) -> impl Iterator<Item = (&'static SeededKind, &SeedItems)> {
         self.seed_sets.iter().flat_map(|seeds| {
-            FIT_KINDS
+            SEEDED_KINDS
                 .iter()
                 .filter(|kind| kind.occasion == seeds.occasion)
                 .map(move |kind| (kind, &**seeds))
         })
     }
 
-    pub(super) fn weigh_fit(&self, kind: &FitKind, blends: &Blends) -> f32 {
+    pub(super) fn weigh_seeded_kind(&self, kind: &SeededKind, blends: &Blends) -> f32 {
         let share = match self.occasion() {
             leading if leading == kind.occasion => 1.0,
             Occasion::InView => ORDERING_SHARE,
@@ -267,7 +270,7 @@ impl<'a> RankingPlan<'a> {
     pub(super) fn build_blend_sources<'s>(
         &'s self,
         blends: &Blends,
-        popular: Arc<PopularRows>,
+        popular: Arc<PopularityScores>,
     ) -> Vec<Box<dyn CandidateSource + 's>> {
         let mut sources: Vec<Box<dyn CandidateSource>> = Vec::new();
         let has_weight = |part| self.weigh_part(part, blends) > 0.0;
@@ -295,7 +298,8 @@ impl<'a> RankingPlan<'a> {
             sources.push(Box::new(ReturnSource(session)));
         }
         let mut fits = Vec::new();
-        for (kind, seeds) in self.list_fits().filter(|(kind, _)| self.weigh_fit(kind, blends) > 0.0)
+        for (kind, seeds) in
+            self.list_seeded_kinds().filter(|(kind, _)| self.weigh_seeded_kind(kind, blends) > 0.0)
         {
             let only_reorders =
                 self.occasion() == Occasion::InView && kind.occasion != Occasion::InView;
@@ -304,13 +308,13 @@ impl<'a> RankingPlan<'a> {
                 seen: if kind.occasion == Occasion::Profile { self.seen.as_ref() } else { None },
                 returning: self.returning.as_ref(),
             };
-            let source = FitSource::new(kind, self.evidence, seeds, bounds, only_reorders)
+            let source = SeededSource::new(kind, self.evidence, seeds, bounds, only_reorders)
                 .with_word_parts(
                     self.row_kind == RowKind::Similar && kind.occasion == Occasion::InView,
                 );
             fits.push(source);
         }
-        FitSource::let_texts_stand_in(&mut fits);
+        SeededSource::let_texts_stand_in(&mut fits);
         for source in fits {
             sources.push(Box::new(source));
         }
@@ -326,12 +330,12 @@ impl<'a> RankingPlan<'a> {
     ) -> Vec<Box<dyn CandidateSource + 's>> {
         let catalog = self.evidence.catalog;
         let passing = self.passing.as_ref();
-        let popular = request.popular.find_rows(catalog);
-        // The source that fills the slate searches all rows. So it comes first, and the others know if few rows pass.
+        let popular = request.popular.find_scores(catalog);
+        // The source that fills the slate searches all items. So it comes first, and the others know if few items pass.
         let mut sources: Vec<Box<dyn CandidateSource>> = Vec::new();
         let fills = request.query.candidates.is_none();
         if let Some(candidates) = &request.query.candidates {
-            sources.push(Box::new(CallerOrderSource::new(items_to_rows(catalog, candidates))));
+            sources.push(Box::new(CallerOrderSource::new(ids_to_indices(catalog, candidates))));
         }
         match self.row_kind {
             RowKind::New => sources.push(Box::new(LatestSource { catalog, passing })),

@@ -5,26 +5,26 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bailiwick_core::policy::Signal;
-use bailiwick_core::ranking::{CandidateFilter, ItemLookup as _, RowId};
+use bailiwick_core::ranking::{CandidateFilter, ItemIndex, ItemLookup as _};
 use bailiwick_proto::validate::{EventKind, PlayOutcome, RowKind};
 
 use super::RecommendationInput;
 use super::filters::build_item_filters;
 use super::row::can_show_history;
 use crate::catalog::series::EpisodePlace;
-use crate::catalog::{CatalogView, PassingRows};
+use crate::catalog::{CatalogView, PassingItems};
 
 /// An item that the user has played, or has in the session or in view.
 #[derive(Clone, Copy)]
 struct PlayedItem {
-    row: RowId,
+    index: ItemIndex,
     is_finished: bool,
     signal: Signal,
 }
 
 /// An item with which the user would go on.
 pub(super) struct DueItem {
-    pub(super) row: RowId,
+    pub(super) index: ItemIndex,
     /// False for an episode that the user has not begun.
     pub(super) is_begun: bool,
     pub(super) signal: Signal,
@@ -38,7 +38,7 @@ pub(super) struct Playback<'a> {
     /// The latest first.
     pub(super) due: Vec<DueItem>,
     /// The episode that stands for each series so far.
-    offers: RefCell<BTreeMap<&'a str, Option<RowId>>>,
+    offers: RefCell<BTreeMap<&'a str, Option<ItemIndex>>>,
 }
 
 impl<'a> Playback<'a> {
@@ -47,27 +47,27 @@ impl<'a> Playback<'a> {
         request: &RecommendationInput<'_>,
         kind: RowKind,
         catalog: &'a CatalogView<'a>,
-        passing: Option<PassingRows>,
+        passing: Option<PassingItems>,
     ) -> Self {
         let filters = build_item_filters(request, passing);
         let mut playback = Self { catalog, filters, due: Vec::new(), offers: RefCell::default() };
         let stored = list_stored_plays(request, catalog);
         let is_finished: BTreeMap<_, _> =
-            stored.iter().map(|it| (it.row, it.is_finished)).collect();
+            stored.iter().map(|it| (it.index, it.is_finished)).collect();
         let mut plays = list_current_items(request, kind, catalog);
         // Beside an episode that is playing, other rows offer the next one.
         if kind == RowKind::Continue {
             for play in &mut plays {
-                play.is_finished = is_finished.get(&play.row) != Some(&false);
+                play.is_finished = is_finished.get(&play.index) != Some(&false);
             }
         }
         let mut decided = BTreeSet::new();
         for play in plays.into_iter().chain(stored) {
-            let Some(item) = catalog.metadata(play.row) else { continue };
+            let Some(item) = catalog.metadata(play.index) else { continue };
             let Some(episode) = &item.episode else {
                 if !play.is_finished {
                     playback.due.push(DueItem {
-                        row: play.row,
+                        index: play.index,
                         is_begun: true,
                         signal: play.signal,
                     });
@@ -79,38 +79,38 @@ impl<'a> Playback<'a> {
             }
             let mut later =
                 catalog.series().list_episodes(&episode.series, EpisodePlace::from_item(item));
-            let next = later.find(|row| {
-                let is_done =
-                    *row == play.row && play.is_finished || is_finished.get(row) == Some(&true);
-                !is_done && playback.is_playable(*row)
+            let next = later.find(|index| {
+                let is_done = *index == play.index && play.is_finished
+                    || is_finished.get(index) == Some(&true);
+                !is_done && playback.is_playable(*index)
             });
-            if let Some(row) = next {
+            if let Some(index) = next {
                 playback.offers.get_mut().insert(&episode.series, next);
-                let is_begun = is_finished.contains_key(&row);
-                playback.due.push(DueItem { row, is_begun, signal: play.signal });
+                let is_begun = is_finished.contains_key(&index);
+                playback.due.push(DueItem { index, is_begun, signal: play.signal });
             }
         }
         playback
     }
 
-    fn is_playable(&self, row: RowId) -> bool {
-        let item = self.catalog.metadata(row);
-        item.is_some_and(|item| self.filters.iter().all(|filter| filter.is_allowed(row, item)))
+    fn is_playable(&self, index: ItemIndex) -> bool {
+        let item = self.catalog.metadata(index);
+        item.is_some_and(|item| self.filters.iter().all(|filter| filter.is_allowed(index, item)))
     }
 
-    /// Returns the episode that is due in a row's series, or else its first. Any other row stands for itself.
-    pub(super) fn find_offer(&self, row: RowId) -> Option<RowId> {
-        let Some(episode) = &self.catalog.metadata(row)?.episode else { return Some(row) };
+    /// Returns the episode that is due in an item's series, or else its first. Any other item stands for itself.
+    pub(super) fn find_offer(&self, index: ItemIndex) -> Option<ItemIndex> {
+        let Some(episode) = &self.catalog.metadata(index)?.episode else { return Some(index) };
         *self.offers.borrow_mut().entry(&episode.series).or_insert_with(|| {
             let mut episodes = self.catalog.series().list_episodes(&episode.series, None);
-            episodes.find(|row| self.is_playable(*row))
+            episodes.find(|index| self.is_playable(*index))
         })
     }
 
-    /// Returns whether a row is the episode with which the user would go on.
-    pub(super) fn is_due_episode(&self, row: RowId) -> bool {
-        self.catalog.metadata(row).is_some_and(|item| item.episode.is_some())
-            && self.due.iter().any(|due| due.row == row)
+    /// Returns whether an item is the episode with which the user would go on.
+    pub(super) fn is_due_episode(&self, index: ItemIndex) -> bool {
+        self.catalog.metadata(index).is_some_and(|item| item.episode.is_some())
+            && self.due.iter().any(|due| due.index == index)
     }
 }
 
@@ -125,8 +125,8 @@ fn list_current_items(
     let mut items = Vec::new();
     for (signal, ids) in [(Signal::Context, in_view), (Signal::Session, query.session.as_slice())] {
         if request.decision.variant.required_signals().contains(signal) {
-            let rows = request.find_usable_rows(catalog, ids).into_iter().rev();
-            items.extend(rows.map(|row| PlayedItem { row, is_finished: true, signal }));
+            let indices = request.find_usable_items(catalog, ids).into_iter().rev();
+            items.extend(indices.map(|index| PlayedItem { index, is_finished: true, signal }));
         }
     }
     items
@@ -144,16 +144,16 @@ fn list_stored_plays(
     for own in request.history.behavior.iter().filter(|own| own.kinds().contains(EventKind::Play)) {
         let outcome = own.progress.map_or(PlayOutcome::Finished, PlayOutcome::from_progress);
         if outcome != PlayOutcome::Skipped
-            && let Some(row) = catalog.find_row(&own.item)
-            && request.can_use_row(catalog, row)
+            && let Some(index) = catalog.find_index(&own.item)
+            && request.can_use_item(catalog, index)
         {
             let is_finished = outcome == PlayOutcome::Finished;
-            plays.push((own.at, PlayedItem { row, is_finished, signal: Signal::Behavior }));
+            plays.push((own.at, PlayedItem { index, is_finished, signal: Signal::Behavior }));
         }
     }
     // Episodes of one moment were played in their order.
     plays.sort_by_cached_key(|(at, play)| {
-        Reverse((*at, catalog.metadata(play.row).and_then(EpisodePlace::from_item)))
+        Reverse((*at, catalog.metadata(play.index).and_then(EpisodePlace::from_item)))
     });
     plays.into_iter().map(|(_, play)| play).collect()
 }

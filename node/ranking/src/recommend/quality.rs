@@ -153,7 +153,7 @@ impl QualityTest {
             let slate = rank_row(&request, row, evidence.without_model()).items;
             slate
                 .iter()
-                .filter_map(|item| Some(catalog.metadata(item.row)?.id.clone()))
+                .filter_map(|item| Some(catalog.metadata(item.index)?.id.clone()))
                 .collect::<Vec<_>>()
         };
         let popular = QualityCase { kind: RowKind::Popular, ..QualityCase::default() };

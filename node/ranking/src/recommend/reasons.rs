@@ -1,15 +1,15 @@
 //! The choice of an item's reason. The language files have the sentence of each key.
 
-use bailiwick_core::ranking::{BlendPart, ExplorationOptions, Occasion, PinnedRow};
+use bailiwick_core::ranking::{BlendPart, ExplorationOptions, Occasion, PinnedItem};
 use bailiwick_proto::validate::EventKind;
 
-use super::source_table::{FitKind, SourceKind};
+use super::source_table::{SeededKind, SourceKind};
 
 pub(super) const SIMILAR_TO: &str = "similar_to";
 const SESSION_ITEM: &str = "session_item";
 
 /// Returns the reason of a fit that names its seed. `kind` is the event by which the user took the seed.
-pub(super) fn choose_key_with_title(fit: &FitKind, kind: Option<EventKind>) -> &'static str {
+pub(super) fn choose_key_with_title(fit: &SeededKind, kind: Option<EventKind>) -> &'static str {
     match (fit.part, fit.occasion) {
         (BlendPart::Together | BlendPart::Next | BlendPart::Adjacent, _) => "taken_with",
         (BlendPart::Orders | BlendPart::Baskets, _) => "bought_with",
@@ -31,7 +31,7 @@ pub(super) fn choose_key_with_title(fit: &FitKind, kind: Option<EventKind>) -> &
 
 /// Returns the reason of a source that names no item.
 pub(super) fn choose_key_without_title(source: &str) -> &'static str {
-    match FitKind::from_name(source).map(|fit| (fit.occasion, fit.part)) {
+    match SeededKind::from_name(source).map(|fit| (fit.occasion, fit.part)) {
         Some((Occasion::Profile, _)) => "your_history",
         Some((Occasion::Session, _)) => "this_session",
         Some((_, BlendPart::Next | BlendPart::Adjacent)) => "taken_with_in_view",
@@ -39,7 +39,7 @@ pub(super) fn choose_key_without_title(source: &str) -> &'static str {
         Some(_) => "similar_to_in_view",
         None => match source {
             ExplorationOptions::NAME => "explored",
-            PinnedRow::NAME => "pinned",
+            PinnedItem::NAME => "pinned",
             _ => SourceKind::from_name(source).map_or("catalog", |it| it.reason),
         },
     }
@@ -64,13 +64,13 @@ mod tests {
     use bailiwick_languages::{Language, is_reason_key, is_reason_with_title};
 
     use super::*;
-    use crate::recommend::source_table::{FIT_KINDS, SOURCE_KINDS};
+    use crate::recommend::source_table::{SEEDED_KINDS, SOURCE_KINDS};
 
     #[test]
     fn every_source_has_the_texts_of_its_parameter_and_its_reasons() {
-        let fits = FIT_KINDS.iter().map(|fit| fit.name);
+        let fits = SEEDED_KINDS.iter().map(|fit| fit.name);
         let sources = fits.chain(SOURCE_KINDS.iter().map(|kind| kind.name));
-        for source in sources.chain([ExplorationOptions::NAME, PinnedRow::NAME]) {
+        for source in sources.chain([ExplorationOptions::NAME, PinnedItem::NAME]) {
             let parameter = format!("parameter.{source}");
             assert!(Language::ENGLISH.find_text(&parameter).is_some(), "{source}");
             let key = choose_key_without_title(source);
@@ -81,7 +81,7 @@ mod tests {
             assert!(is_reason_key(elsewhere), "{elsewhere}");
             assert_eq!(is_reason_with_title(here), is_reason_with_title(elsewhere));
         }
-        for fit in FIT_KINDS {
+        for fit in SEEDED_KINDS {
             for kind in EventKind::ALL {
                 let key = choose_key_with_title(fit, Some(kind));
                 assert!(is_reason_with_title(key), "{key}");

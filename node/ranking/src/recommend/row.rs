@@ -3,14 +3,14 @@
 use std::borrow::Cow;
 
 use bailiwick_core::policy::{AlgorithmVariant, LocalHour, Ratio, Signal};
-use bailiwick_core::ranking::{Blend, BlendPart, Blends, Occasion, PinnedRow, SlateObjectives};
+use bailiwick_core::ranking::{Blend, BlendPart, Blends, Occasion, PinnedItem, SlateObjectives};
 use bailiwick_proto::validate::{
     EventKind, EventKindSet, NamedRow, RecommendQuery, RowBoost, RowKind, RowPin, RowSchedule,
 };
 
-use super::filters::find_passing_rows;
+use super::filters::find_passing_items;
 use super::plan::{RankingPlan, SIMILAR_TEXTS_WEIGHT};
-use super::{HistoryDisclosure, RecommendationInput, items_to_rows};
+use super::{HistoryDisclosure, RecommendationInput, ids_to_indices};
 use crate::catalog::CatalogView;
 
 /// One result can hold all items of a filter that passes no more.
@@ -114,8 +114,8 @@ impl<'a> RequestedRow<'a> {
         let mut row = Self { kind, definition, boosts, would_gaps_tell: false };
         row.would_gaps_tell = request.disclosure == HistoryDisclosure::Hidden
             && (request.query.candidates.is_some()
-                || find_passing_rows(request, &row, catalog)
-                    .is_some_and(|rows| rows.count() <= NARROW_FILTER_ITEMS_MAX));
+                || find_passing_items(request, &row, catalog)
+                    .is_some_and(|indices| indices.count() <= NARROW_FILTER_ITEMS_MAX));
         row
     }
 
@@ -189,13 +189,13 @@ impl<'a> RequestedRow<'a> {
         &self,
         request: &RecommendationInput<'_>,
         catalog: &CatalogView<'_>,
-    ) -> Vec<PinnedRow> {
+    ) -> Vec<PinnedItem> {
         let in_view = request.query.item.iter().chain(&request.query.items);
         let in_view =
-            if request.can_use_context() { items_to_rows(catalog, in_view) } else { Vec::new() };
+            if request.can_use_context() { ids_to_indices(catalog, in_view) } else { Vec::new() };
         let is_on_page = |pin: &&RowPin| {
             pin.with.is_empty()
-                || items_to_rows(catalog, &pin.with).iter().any(|row| in_view.contains(row))
+                || ids_to_indices(catalog, &pin.with).iter().any(|index| in_view.contains(index))
         };
         let pins = self
             .definition
@@ -204,8 +204,8 @@ impl<'a> RequestedRow<'a> {
             .filter(|pin| holds(&pin.schedule, request))
             .filter(is_on_page);
         pins.filter_map(|pin| {
-            Some(PinnedRow {
-                row: catalog.find_row(&pin.item)?,
+            Some(PinnedItem {
+                index: catalog.find_index(&pin.item)?,
                 place: pin.place.saturating_sub(request.shown.len()),
             })
         })

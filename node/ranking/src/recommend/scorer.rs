@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use bailiwick_core::policy::Signal;
 use bailiwick_core::ranking::{
-    Blend, Blends, Candidate, CandidateScorer, CandidateTable, FitScale, ItemLookup as _,
-    LinearScorer, Occasion, RankingParameter, RowId, SourceScore,
+    Blend, Blends, Candidate, CandidateScorer, CandidateTable, ItemIndex, ItemLookup as _,
+    LinearScorer, Occasion, RankingParameter, RelevanceScale, SourceScore,
 };
 use bailiwick_proto::validate::RowKind;
 
@@ -44,21 +44,23 @@ const TURN_FACTOR: f32 = 0.98;
 impl RankingPlan<'_> {
     pub(super) fn build_scorer(&self, blends: &Blends) -> BlendScorer<'_> {
         let blend = blends.get(self.occasion());
-        let fits = self.list_fits().map(|(kind, _)| RankingParameter {
+        let fits = self.list_seeded_kinds().map(|(kind, _)| RankingParameter {
             source: kind.name,
-            weight: self.weigh_fit(kind, blends),
+            weight: self.weigh_seeded_kind(kind, blends),
         });
         let to_parameter = |kind: &SourceKind| RankingParameter {
             source: kind.name,
             weight: self.weigh_source(kind, blends),
         };
-        let is_fit = |kind: &&SourceKind| match kind.weight {
-            SourceWeight::Learned(part) => part.is_fit() && self.occasion() != Occasion::NoSeeds,
+        let is_relevance = |kind: &&SourceKind| match kind.weight {
+            SourceWeight::Learned(part) => {
+                part.is_relevance() && self.occasion() != Occasion::NoSeeds
+            }
             weight => weight == SourceWeight::Kinship,
         };
-        let seedless = SOURCE_KINDS.iter().filter(is_fit).map(to_parameter);
+        let seedless = SOURCE_KINDS.iter().filter(is_relevance).map(to_parameter);
         let fits: Vec<_> = fits.chain(seedless).filter(|fit| fit.weight > 0.0).collect();
-        let others = SOURCE_KINDS.iter().filter(|kind| !is_fit(kind)).map(to_parameter);
+        let others = SOURCE_KINDS.iter().filter(|kind| !is_relevance(kind)).map(to_parameter);
         BlendScorer {
             plan: self,
             blend,
@@ -104,7 +106,7 @@ struct ScoreSums {
 
 /// A candidate of a kind that completes the seeds.
 struct Complement {
-    row: RowId,
+    index: ItemIndex,
     kind: u32,
     fit: f32,
     /// The fit, less for each better item of its kind.
@@ -127,7 +129,7 @@ pub(super) struct BlendScorer<'a> {
     weighs_sales: bool,
     /// `None` if no item is tired.
     fatigue: Option<Arc<Fatigue>>,
-    turn_factors: OnceCell<BTreeMap<RowId, f32>>,
+    turn_factors: OnceCell<BTreeMap<ItemIndex, f32>>,
 }
 
 impl BlendScorer<'_> {
@@ -139,8 +141,9 @@ impl BlendScorer<'_> {
         let catalog = self.plan.evidence.catalog;
         let mut fatigue = None;
         if row.has_fatigue(request) && !request.history.showings.is_empty() {
-            let rows = request.find_history_rows(catalog);
-            let kept = rows.fatigue.get_or_init(|| Fatigue::from_history(request, catalog).into());
+            let indices = request.resolve_history(catalog);
+            let kept =
+                indices.fatigue.get_or_init(|| Fatigue::from_history(request, catalog).into());
             fatigue = (kept.count_items() > 0).then(|| Arc::clone(kept));
         }
         // The rows `new` and `continue` have an order of their own.
@@ -153,14 +156,14 @@ impl BlendScorer<'_> {
     }
 
     fn has_turns(&self) -> bool {
-        self.blend.powers.get(FitScale::Variety) >= TURNS_VARIETY_MIN
+        self.blend.powers.get(RelevanceScale::Variety) >= TURNS_VARIETY_MIN
     }
 
     /// Returns whether a source weighs too little to lift many items into a slate.
     fn is_minor(&self, source: &str) -> bool {
         let ScoreSums { fits, others } = self.find_weight(source);
         // Momentum lifts items from far down a list.
-        let lift = 1.0 + MOMENTUM_LIFT * self.blend.powers.get(FitScale::Momentum);
+        let lift = 1.0 + MOMENTUM_LIFT * self.blend.powers.get(RelevanceScale::Momentum);
         (fits + others) * lift
             < MINOR_WEIGHT_MAX * if self.fit_count > 0 { self.blend.stale } else { NO_SEEDS_SHARE }
     }
@@ -169,16 +172,16 @@ impl BlendScorer<'_> {
     fn weigh_complement(
         &self,
         table: &CandidateTable,
-        row: RowId,
+        index: ItemIndex,
         fits: f32,
     ) -> Option<(u32, f32)> {
         let of_kind =
-            table.list_scores(row).find(|score| score.source == source_table::COMPLETES)?;
-        let kind = self.plan.evidence.kind_of(row)?;
+            table.list_scores(index).find(|score| score.source == source_table::COMPLETES)?;
+        let kind = self.plan.evidence.kind_of(index)?;
         let is_complement = of_kind.score >= COMPLEMENT_SCORE_MIN
-            && self.plan.kinship.as_ref()?.find_need(row) >= COMPLEMENT_NEED_MIN
+            && self.plan.kinship.as_ref()?.find_need(index) >= COMPLEMENT_NEED_MIN
             && share_with_itself(self.plan.evidence, kind) < TURNS_SELF_SHARE_MAX;
-        let fit = fits * self.fit_factor(row);
+        let fit = fits * self.relevance_factor(index);
         (is_complement && fit > 0.0).then_some((kind, fit))
     }
 
@@ -187,16 +190,19 @@ impl BlendScorer<'_> {
     fn weigh_turns(
         &self,
         table: &CandidateTable,
-        candidates: &[(RowId, ScoreSums)],
-    ) -> BTreeMap<RowId, f32> {
-        let id_of = |row| self.plan.evidence.catalog.metadata(row).map(|it| it.id.stable_hash());
+        candidates: &[(ItemIndex, ScoreSums)],
+    ) -> BTreeMap<ItemIndex, f32> {
+        let id_of =
+            |index| self.plan.evidence.catalog.metadata(index).map(|it| it.id.stable_hash());
         let mut turns = Vec::new();
-        for &(row, sums) in candidates {
-            if let Some((kind, fit)) = self.weigh_complement(table, row, sums.fits) {
-                turns.push(Complement { row, kind, fit, claim: fit });
+        for &(index, sums) in candidates {
+            if let Some((kind, fit)) = self.weigh_complement(table, index, sums.fits) {
+                turns.push(Complement { index, kind, fit, claim: fit });
             }
         }
-        turns.sort_by(|a, b| b.fit.total_cmp(&a.fit).then_with(|| id_of(a.row).cmp(&id_of(b.row))));
+        turns.sort_by(|a, b| {
+            b.fit.total_cmp(&a.fit).then_with(|| id_of(a.index).cmp(&id_of(b.index)))
+        });
         let fits: Vec<_> = turns.iter().map(|turn| turn.fit).collect();
         let mut counts = BTreeMap::<u32, u32>::new();
         for turn in &mut turns {
@@ -210,28 +216,29 @@ impl BlendScorer<'_> {
         turns.sort_by(|a, b| b.claim.total_cmp(&a.claim));
         let places = turns.into_iter().zip(fits).zip(0..);
         places
-            .map(|((turn, fit), place)| (turn.row, fit * TURN_FACTOR.powi(place) / turn.fit))
+            .map(|((turn, fit), place)| (turn.index, fit * TURN_FACTOR.powi(place) / turn.fit))
             .collect()
     }
 
-    fn fit_factor(&self, row: RowId) -> f32 {
+    fn relevance_factor(&self, index: ItemIndex) -> f32 {
         if self.fit_count == 0 {
             return 1.0;
         }
-        let by_kind = self.plan.kinship.as_ref().map_or(1.0, |kinship| kinship.fit_factor(row));
-        let by_turn = self.turn_factors.get().and_then(|all| all.get(&row)).unwrap_or(&1.0);
+        let by_kind =
+            self.plan.kinship.as_ref().map_or(1.0, |kinship| kinship.relevance_factor(index));
+        let by_turn = self.turn_factors.get().and_then(|all| all.get(&index)).unwrap_or(&1.0);
         let by_scales = if self.blend.has_powers() {
-            self.blend.scale_factor(self.plan.find_scales(row))
+            self.blend.scale_factor(self.plan.find_scales(index))
         } else {
             1.0
         };
         let by_age = if self.blend.stale < 1.0 {
-            self.blend.fit_factor(self.plan.evidence.currency(row, self.plan.trend_share))
+            self.blend.relevance_factor(self.plan.evidence.currency(index, self.plan.trend_share))
         } else {
             1.0
         };
         let by_plays =
-            if self.weighs_plays { self.plan.evidence.compare_played_share(row) } else { 1.0 };
+            if self.weighs_plays { self.plan.evidence.compare_played_share(index) } else { 1.0 };
         by_kind * by_turn * by_scales * by_age * by_plays
     }
 
@@ -257,37 +264,42 @@ impl BlendScorer<'_> {
         })
     }
 
-    fn combine_sums(&self, row: RowId, ScoreSums { fits, others }: ScoreSums) -> f32 {
-        let mut score = if fits == 0.0 { others } else { fits * self.fit_factor(row) + others };
-        if self.weighs_sales && self.plan.evidence.has_stopped_selling(row) {
+    fn combine_sums(&self, index: ItemIndex, ScoreSums { fits, others }: ScoreSums) -> f32 {
+        let mut score =
+            if fits == 0.0 { others } else { fits * self.relevance_factor(index) + others };
+        if self.weighs_sales && self.plan.evidence.has_stopped_selling(index) {
             score *= STOPPED_FACTOR;
         }
-        self.fatigue.as_ref().map_or(score, |fatigue| score * fatigue.find_factor(row))
+        self.fatigue.as_ref().map_or(score, |fatigue| score * fatigue.find_factor(index))
     }
 }
 
 impl CandidateScorer for BlendScorer<'_> {
-    fn contribution(&self, row: RowId, source_score: &SourceScore) -> f32 {
-        self.combine_sums(row, self.sum_scores(std::slice::from_ref(source_score)))
+    fn contribution(&self, index: ItemIndex, source_score: &SourceScore) -> f32 {
+        self.combine_sums(index, self.sum_scores(std::slice::from_ref(source_score)))
     }
 
     fn score(&self, candidate: &Candidate) -> f32 {
-        self.combine_sums(candidate.row, self.sum_scores(&candidate.source_scores))
+        self.combine_sums(candidate.index, self.sum_scores(&candidate.source_scores))
     }
 
-    fn score_table(&self, table: &CandidateTable) -> Vec<(RowId, f32)> {
+    fn score_table(&self, table: &CandidateTable) -> Vec<(ItemIndex, f32)> {
         let fits = table.sum_scores(|source| self.find_weight(source).fits);
         let others = table.sum_scores(|source| self.find_weight(source).others);
         let sums = fits.into_iter().zip(others).map(|(fits, others)| ScoreSums { fits, others });
-        let mut candidates: Vec<_> = table.rows().iter().copied().zip(sums).collect();
+        let mut candidates: Vec<_> = table.indices().iter().copied().zip(sums).collect();
         let kind = self.plan.row_kind;
         if !self.can_fill {
-            candidates.retain(|(row, _)| table.list_scores(*row).any(|it| is_backing(kind, &it)));
+            candidates
+                .retain(|(index, _)| table.list_scores(*index).any(|it| is_backing(kind, &it)));
         }
         if self.has_turns() {
             let _ = self.turn_factors.set(self.weigh_turns(table, &candidates));
         }
-        candidates.into_iter().map(|(row, sums)| (row, self.combine_sums(row, sums))).collect()
+        candidates
+            .into_iter()
+            .map(|(index, sums)| (index, self.combine_sums(index, sums)))
+            .collect()
     }
 
     fn can_score_batches(&self) -> bool {
@@ -295,7 +307,7 @@ impl CandidateScorer for BlendScorer<'_> {
     }
 
     fn count_candidates(&self, source: &str, most: usize) -> usize {
-        // One row more than a slate shows that there is a next page.
+        // One item more than a slate shows that there is a next page.
         let fresh_count = if self.is_minor(source) { most / 4 + 1 } else { most };
         fresh_count + self.fatigue.as_ref().map_or(0, |fatigue| fatigue.count_items())
     }

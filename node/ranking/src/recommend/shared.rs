@@ -11,12 +11,12 @@ use bailiwick_core::ids::{Jurisdiction, UnixMillis};
 use bailiwick_core::policy::{
     AlgorithmVariant, CountFloors, OriginQuotas, Ratio, Signal, SignalSet,
 };
-use bailiwick_core::ranking::{ItemLookup as _, PinnedRow, RankingResult, SlateObjectives};
+use bailiwick_core::ranking::{ItemLookup as _, PinnedItem, RankingResult, SlateObjectives};
 use bailiwick_proto::validate::{RecommendQuery, RowBoost};
 use parking_lot::Mutex;
 
 use super::row::RequestedRow;
-use super::{HistoryDisclosure, RecommendationInput, UserHistory, items_to_rows};
+use super::{HistoryDisclosure, RecommendationInput, UserHistory, ids_to_indices};
 use crate::catalog::CatalogView;
 
 /// The most slates that are kept. The oldest one makes room.
@@ -37,7 +37,7 @@ struct SlateBasis {
     age_min: u8,
     disclosure: HistoryDisclosure,
     objectives: SlateObjectives,
-    pins: Vec<PinnedRow>,
+    pins: Vec<PinnedItem>,
     boosts: Vec<RowBoost>,
 }
 
@@ -130,10 +130,10 @@ pub(super) fn find_shared_slate(
     rank: &dyn Fn(&RecommendationInput<'_>) -> RankingResult,
 ) -> Option<RankingResult> {
     let basis = SlateBasis::from_request(request, catalog)?;
-    let popular = request.popular.find_rows(catalog);
+    let popular = request.popular.find_scores(catalog);
     let slate = popular.slates.find_slate(&basis, request.now).unwrap_or_else(|| {
         let ranking = rank(&RecommendationInput { query: &basis.query, ..*request });
-        let ends = ranking.items.iter().filter_map(|item| catalog.metadata(item.row)?.expires);
+        let ends = ranking.items.iter().filter_map(|item| catalog.metadata(item.index)?.expires);
         let expires_at = ends.fold(request.now.plus_ms(SLATE_LIFE_MS), Ord::min);
         popular.slates.insert_slate(SharedSlate {
             basis,
@@ -143,8 +143,8 @@ pub(super) fn find_shared_slate(
         })
     });
     let ranking = &slate.ranking;
-    let excluded = items_to_rows(catalog, &request.query.exclude);
+    let excluded = ids_to_indices(catalog, &request.query.exclude);
     let can_lose_next_page = ranking.has_more && excluded.len() >= ranking.spare_count.max(1);
-    let has_excluded_item = ranking.items.iter().any(|item| excluded.contains(&item.row));
+    let has_excluded_item = ranking.items.iter().any(|item| excluded.contains(&item.index));
     (!can_lose_next_page && !has_excluded_item).then(|| ranking.clone())
 }

@@ -28,7 +28,7 @@ pub(super) enum SourceWeight {
     Returns,
 }
 
-/// A source that fits no seeds.
+/// A source that is not seeded.
 pub(super) struct SourceKind {
     pub(super) name: &'static str,
     pub(super) weight: SourceWeight,
@@ -40,7 +40,7 @@ macro_rules! source_kinds {
     ($($(#[$doc:meta])* $id:ident $name:literal $weight:expr, $reason:literal;)+) => {
         $($(#[$doc])* pub(super) const $id: &str = $name;)+
 
-        /// All sources that fit no seeds.
+        /// All sources that are not seeded.
         pub(super) const SOURCE_KINDS: &[SourceKind] = {
             use SourceWeight::*;
             &[$(SourceKind { name: $name, weight: $weight, reason: $reason }),+]
@@ -65,7 +65,7 @@ source_kinds! {
     /// Half of its weight exceeds all contextual sources together. So only the packs' minimums displace its items.
     FOLLOWED "followed" Fixed(4.0), "followed";
     LATEST "latest" Fixed(NO_SEEDS_SHARE), "new";
-    /// An item with one of three words still beats the best fit to a profile.
+    /// An item with one of three words still beats the best match for a profile.
     QUERY "query" Fixed(6.0), "query";
     BOOST "boost" Boosts, "boosted";
     SEEN_BEFORE "seen_before" Returns, "seen_before";
@@ -82,17 +82,17 @@ impl SourceKind {
     }
 }
 
-/// A source that fits items to seeds. Its part of the blend gives its weight, and its seed gives its reason.
-pub(super) struct FitKind {
+/// A source that scores items by their relevance to seeds. Its part of the blend gives its weight, and its seed gives its reason.
+pub(super) struct SeededKind {
     pub(super) occasion: Occasion,
     pub(super) part: BlendPart,
     pub(super) name: &'static str,
 }
 
-macro_rules! fit_kinds {
+macro_rules! seeded_kinds {
     ($($occasion:ident $part:ident $name:literal,)+) => {
-        /// All sources that fit items to seeds.
-        pub(super) const FIT_KINDS: &[FitKind] = &[$(FitKind {
+        /// All seeded sources.
+        pub(super) const SEEDED_KINDS: &[SeededKind] = &[$(SeededKind {
             occasion: Occasion::$occasion,
             part: BlendPart::$part,
             name: $name,
@@ -100,7 +100,7 @@ macro_rules! fit_kinds {
     };
 }
 
-fit_kinds! {
+seeded_kinds! {
     Profile Model "profile",
     Profile Vectors "profile_vectors",
     Profile Together "taken_together",
@@ -124,8 +124,8 @@ fit_kinds! {
     InView Baskets "in_view_baskets",
 }
 
-impl FitKind {
+impl SeededKind {
     pub(super) fn from_name(name: &str) -> Option<&'static Self> {
-        FIT_KINDS.iter().find(|kind| kind.name == name)
+        SEEDED_KINDS.iter().find(|kind| kind.name == name)
     }
 }

@@ -10,8 +10,8 @@ use bailiwick_core::policy::{
 };
 use bailiwick_core::ranking::{
     AttributeCondition, AttributeFilter, Blend, Blends, CandidateScorer as _, CandidateSource,
-    CategoryDistribution, ItemLookup as _, Occasion, RankingResult, RowFilter, RowId, ScoredItem,
-    SlateObjectives, SourceScore,
+    CategoryDistribution, ItemFilter, ItemIndex, ItemLookup as _, Occasion, RankingResult,
+    ScoredItem, SlateObjectives, SourceScore,
 };
 use bailiwick_core::rng::CounterRng;
 use bailiwick_languages::TextCatalog;
@@ -24,18 +24,18 @@ use bailiwick_proto::validate::EventKind;
 use bailiwick_proto::validate::{self, RecommendQuery};
 
 use super::evidence::Evidence;
-use super::fit::{FitSource, SearchBounds};
 use super::history::{PastInteraction, UserHistory};
 use super::plan::RankingPlan;
 use super::row::RequestedRow;
+use super::seeded::{SearchBounds, SeededSource};
 use super::seeds::SeedItems;
 use super::{
     HistoryDisclosure, RecommendationInput, ShownItems, explored_to_proto, items_to_proto,
     recommend_items,
 };
-use crate::catalog::{CatalogView, ItemCatalog, PassingRows};
+use crate::catalog::{CatalogView, ItemCatalog, PassingItems};
 use crate::models::{ModelFile, ServedLists, ServedModel};
-use crate::recommend::source_table::{FIT_KINDS, FitKind};
+use crate::recommend::source_table::{SEEDED_KINDS, SeededKind};
 
 mod feeds;
 mod filters;
@@ -161,7 +161,7 @@ fn from_json<T: serde::de::DeserializeOwned>(value: serde_json::Value) -> T {
 }
 
 fn list_ids(catalog: &CatalogView<'_>, ranking: &RankingResult) -> Vec<String> {
-    let id = |item: &ScoredItem| catalog.metadata(item.row).unwrap().id.to_string();
+    let id = |item: &ScoredItem| catalog.metadata(item.index).unwrap().id.to_string();
     ranking.items.iter().map(id).collect()
 }
 
@@ -173,7 +173,7 @@ fn evidence<'a>(catalog: &'a CatalogView<'a>) -> Evidence<'a> {
     Evidence::from_served(catalog, CountFloors::default())
 }
 
-fn in_categories(catalog: &CatalogView<'_>, names: &[&str]) -> PassingRows {
+fn in_categories(catalog: &CatalogView<'_>, names: &[&str]) -> PassingItems {
     let names = names.iter().map(|name| (*name).to_owned()).collect();
     catalog.find_passing(AttributeFilter {
         conditions: vec![AttributeCondition::from_any("category", names)],
@@ -209,7 +209,7 @@ fn what_is_served_scores_what_is_judged() {
     for taken in [vec![3], vec![5, 80, 200], (0..300).step_by(7).collect::<Vec<u32>>()] {
         let ranking = ranked(&catalog, &liked(&taken));
         let shown: Vec<(u32, f32)> =
-            ranking.items.iter().map(|item| (item.row, item.score)).collect();
+            ranking.items.iter().map(|item| (item.index, item.score)).collect();
         let expected = judged(&taken);
         assert_eq!(
             shown.iter().map(|(item, _)| item).collect::<Vec<_>>(),
@@ -222,7 +222,7 @@ fn what_is_served_scores_what_is_judged() {
         for item in &ranking.items {
             let named = item.contributions.iter().find(|(score, _)| score.source == "profile");
             let is_joined =
-                |seed: &u32| lists.neighbors_of(item.row).iter().any(|(other, _)| other == seed);
+                |seed: &u32| lists.neighbors_of(item.index).iter().any(|(other, _)| other == seed);
             let seed = named.and_then(|(score, _)| score.explanation_item);
             assert!(seed.iter().all(is_joined), "no reason names a pair below the floor: {item:?}");
         }
@@ -275,25 +275,30 @@ fn who_is_not_known_is_told_nothing_by_the_model() {
     }
 }
 
-/// If the requested categories have few rows, the index scores only these. It finds the same items, without
+/// If the requested categories have few items, the index scores only these. It finds the same items, without
 /// those that a filter drops.
 #[test]
 fn a_category_of_few_is_gone_through_and_the_same_are_found() {
     let of = |number: u32| v1::Item { category: vec![format!("c{}", number % 20)], ..item(number) };
     let item_catalog = serving_of(of);
     let catalog = item_catalog.view();
-    let rows = in_categories(&catalog, &["c3", "c7", "none"]);
-    assert_eq!(rows.count(), 40);
+    let indices = in_categories(&catalog, &["c3", "c7", "none"]);
+    assert_eq!(indices.count(), 40);
     let seeds = seeds_of(&catalog, &liked(&[3, 80]), 0);
     let evidence = evidence(&catalog);
-    let keep = |row: RowId| rows.contains(row) && !row.is_multiple_of(3);
+    let keep = |index: ItemIndex| indices.contains(index) && !index.is_multiple_of(3);
     let found = |passing| {
         let among = SearchBounds { passing, ..SearchBounds::default() };
-        let source =
-            FitSource::new(FitKind::from_name("profile").unwrap(), &evidence, &seeds, among, false);
-        source.find_candidates(100, &RowFilter::new(&keep)).unwrap()
+        let source = SeededSource::new(
+            SeededKind::from_name("profile").unwrap(),
+            &evidence,
+            &seeds,
+            among,
+            false,
+        );
+        source.find_candidates(100, &ItemFilter::new(&keep)).unwrap()
     };
-    let listed = found(Some(&rows));
+    let listed = found(Some(&indices));
     assert!(listed.len() > 10);
     assert_eq!(listed, found(None));
 }
@@ -307,10 +312,10 @@ fn a_very_long_history_is_ranked_by_its_newest() {
     let history =
         UserHistory { behavior: (0..100_000).map(touch).collect(), ..UserHistory::default() };
     let seeds = seeds_of(&catalog, &history, 100_000).items;
-    assert!(seeds.len() == 150 && seeds[..50].iter().all(|seed| seed.row < 50));
+    assert!(seeds.len() == 150 && seeds[..50].iter().all(|seed| seed.index < 50));
     let ranking = ranked(&catalog, &history);
     assert_eq!((ranking.items.len(), ranking.failures.len()), (20, 0));
-    let seen = |item: &ScoredItem| [0..50, 100..200].iter().any(|seen| seen.contains(&item.row));
+    let seen = |item: &ScoredItem| [0..50, 100..200].iter().any(|seen| seen.contains(&item.index));
     assert!(!ranking.items.iter().any(seen));
 }
 
@@ -336,7 +341,10 @@ fn a_taste_is_read_where_the_history_may_be() {
             .preferred_categories()
     };
     let only = |number| {
-        CategoryDistribution::from_rows(&catalog, [(catalog.find_row(&name(number)).unwrap(), 1.0)])
+        CategoryDistribution::from_items(
+            &catalog,
+            [(catalog.find_index(&name(number)).unwrap(), 1.0)],
+        )
     };
     assert_eq!(preferred(&[Signal::Behavior, Signal::Session]), only(1));
     assert_eq!(preferred(&[Signal::Session]), only(3));
@@ -366,9 +374,9 @@ fn what_was_seen_long_ago_stays_seen() {
     let catalog = item_catalog.view();
     let first = judged(&[3])[0].0;
     let history = UserHistory { older_items: vec![name(first)], ..liked(&[3]) };
-    let seen: RowId = catalog.find_row(&name(first)).unwrap();
+    let seen: ItemIndex = catalog.find_index(&name(first)).unwrap();
     let ranking = ranked(&catalog, &history);
-    assert!(ranking.items.iter().all(|item| item.row != seen));
+    assert!(ranking.items.iter().all(|item| item.index != seen));
 }
 
 /// Returns a decision under the default packs of the United States.

@@ -170,7 +170,7 @@ impl FederatedLearning {
     /// the catalog's first ones dates an item.
     fn read_catalog(&self) -> (Vec<ListedItem>, Blends) {
         let catalog = self.catalog.view();
-        let items = catalog.newest_rows().filter_map(|row| Some((row, catalog.metadata(row)?)));
+        let items = catalog.newest_items().filter_map(|row| Some((row, catalog.metadata(row)?)));
         let items = items.filter(|(_, item)| !catalog.is_replaced(&item.id));
         let filled_at = catalog.filled_at();
         let items = items.map(|(row, item)| ListedItem {

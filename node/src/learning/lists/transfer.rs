@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::SupportFloor;
-use bailiwick_core::ranking::{Blend, BlendPart, Blends, FitScales};
+use bailiwick_core::ranking::{Blend, BlendPart, Blends, RelevanceScales};
 use bailiwick_learning::{
     CountryLanguages, DomainLists, DomainSales, ItemNeighbors, ItemNumbering, ItemSales, ItemTrend,
     ItemTrends, LanguageReaders, PopularItem, PopularList, RoughCounts,
@@ -219,7 +219,7 @@ fn blend_from_proto(shared: SharedBlend) -> Option<Blend> {
     Some(Blend {
         weights: weights.try_into().ok()?,
         stale,
-        powers: FitScales(powers.try_into().ok()?),
+        powers: RelevanceScales(powers.try_into().ok()?),
     })
 }
 

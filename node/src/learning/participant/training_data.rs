@@ -232,7 +232,7 @@ impl FederatedLearning {
     pub(crate) fn index_texts(&self, numbering: &ItemNumbering) -> TextIndex {
         let read = |texts: TextIndex, items: &[ItemId]| {
             let catalog = self.catalog.view();
-            texts.with_items(items.iter().map(|item| catalog.metadata(catalog.find_row(item)?)))
+            texts.with_items(items.iter().map(|item| catalog.metadata(catalog.find_index(item)?)))
         };
         numbering.item_ids().chunks(TEXTS_PER_VIEW).fold(TextIndex::default(), read)
     }
@@ -240,7 +240,7 @@ impl FederatedLearning {
     pub(crate) fn read_item_groups(&self, numbering: &ItemNumbering) -> ItemGroups {
         let read = |item: &ItemId| {
             let catalog = self.catalog.view();
-            let item = catalog.find_row(item).and_then(|row| catalog.metadata(row));
+            let item = catalog.find_index(item).and_then(|row| catalog.metadata(row));
             let language = item.and_then(|item| item.language.as_deref()).map(tag_to_language_key);
             (language, item.and_then(|item| item.origin.clone()))
         };

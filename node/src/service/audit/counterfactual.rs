@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bailiwick_core::ids::{ItemId, Jurisdiction};
 use bailiwick_core::policy::{AgeBand, Decision, Ratio, RequestFacts, decide_with};
-use bailiwick_core::ranking::{RowId, tag_to_language_key};
+use bailiwick_core::ranking::{ItemIndex, tag_to_language_key};
 use bailiwick_core::report::MeanEstimate;
 use bailiwick_core::rng::CounterRng;
 use bailiwick_node_ranking::recommend::{
@@ -50,7 +50,7 @@ struct RankedCase {
 }
 
 /// Returns the share of items that only one of two lists has.
-fn measure_difference(one: &BTreeSet<RowId>, other: &BTreeSet<RowId>) -> f64 {
+fn measure_difference(one: &BTreeSet<ItemIndex>, other: &BTreeSet<ItemIndex>) -> f64 {
     let longer = one.len().max(other.len());
     (longer - one.intersection(other).count()) as f64 / longer.max(1) as f64
 }
@@ -162,7 +162,7 @@ impl RecommendService {
         Ok(RankedCase { age_min: decision.trace.age, decision, place: place.clone(), query })
     }
 
-    fn rank_case(&self, record: &UserRecord, case: &RankedCase) -> BTreeSet<RowId> {
+    fn rank_case(&self, record: &UserRecord, case: &RankedCase) -> BTreeSet<ItemIndex> {
         let request = RecommendationInput {
             decision: &case.decision,
             query: &case.query,
@@ -179,7 +179,11 @@ impl RecommendService {
             exploration_share_max: Ratio::ZERO,
             rng: CounterRng::new(0),
         };
-        recommend_items(&request, &self.catalog.view()).items.iter().map(|item| item.row).collect()
+        recommend_items(&request, &self.catalog.view())
+            .items
+            .iter()
+            .map(|item| item.index)
+            .collect()
     }
 
     fn compare_lists(

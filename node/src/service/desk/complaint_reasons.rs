@@ -97,7 +97,7 @@ impl UserService {
         let item = item.parse().ok()?;
         let catalog =
             self.events.item_catalog.view_for(AttributeAccess::Public, self.context.now());
-        let row = catalog.find_row(&item)?;
+        let row = catalog.find_index(&item)?;
         Some(catalog.metadata(row)?.title.clone()).filter(|title| !title.trim().is_empty())
     }
 }

@@ -53,7 +53,7 @@ impl UserService {
         }
         let catalog = self.events.item_catalog.view_for(validate::AttributeAccess::Public, now);
         for item in request.items {
-            let row = item.parse().ok().and_then(|id| catalog.find_row(&id));
+            let row = item.parse().ok().and_then(|id| catalog.find_index(&id));
             if let Some(metadata) = row.and_then(|row| catalog.metadata(row)) {
                 facts.titles.insert(item, metadata.title.clone());
             }

@@ -92,7 +92,7 @@ impl EventService {
             for (event, LineName { order, item, repeat }) in
                 counter.name_lines(events.iter().copied())
             {
-                if catalog.find_row(&event.item).is_some() {
+                if catalog.find_index(&event.item).is_some() {
                     let hash = self.users.shards.secret.order_line(order, item, repeat).into();
                     let day = u32::try_from(event.at.0 / DAY_MS).unwrap_or_default();
                     lines.insert(

@@ -130,7 +130,7 @@ impl EventService {
     /// Adds the item's sensitivity. A purchase also gets the item's kind, and the day of its list, whose revenue gets it.
     fn describe_event(&self, event: &mut UserEvent) {
         let catalog = self.item_catalog.view();
-        let Some(row) = catalog.find_row(&event.item) else { return };
+        let Some(row) = catalog.find_index(&event.item) else { return };
         event.is_sensitive = catalog.is_sensitive(row);
         if event.kind != EventKind::Purchase {
             return;

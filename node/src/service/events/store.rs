@@ -89,7 +89,7 @@ impl EventService {
     ) -> EventPlacement {
         let catalog = self.item_catalog.view();
         let sensitive = catalog
-            .find_row(item)
+            .find_index(item)
             .filter(|row| catalog.is_sensitive(*row))
             .map(|_| Signal::Sensitive);
         decision.place_event(sensitive.into_iter().chain([kind.required_signal()]).collect())
@@ -264,7 +264,7 @@ impl EventService {
         let is_confirmed = self.catalog_group.as_ref().is_some_and(|g| g.staleness().is_some())
             || self.context.policy.leases.is_alone();
         let catalog = self.item_catalog.view();
-        counting.divide_events(events, |item| !is_confirmed || catalog.find_row(item).is_some())
+        counting.divide_events(events, |item| !is_confirmed || catalog.find_index(item).is_some())
     }
 
     pub(super) async fn store_linked(

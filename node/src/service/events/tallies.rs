@@ -247,7 +247,7 @@ impl EventService {
         let catalog = self.item_catalog.view();
         let id = ItemId::new(id).ok()?;
         let item = catalog.find_sku_owner(&id).unwrap_or(&id);
-        Some((item.clone(), catalog.is_sensitive(catalog.find_row(item)?)))
+        Some((item.clone(), catalog.is_sensitive(catalog.find_index(item)?)))
     }
 
     /// Returns the number that stands for the sender of a reaction. Without a token, each list counts as another person.

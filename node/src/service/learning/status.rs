@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bailiwick_core::ids::{DomainId, NodeId, UnixMillis};
-use bailiwick_core::ranking::{BlendPart, Blends, FitScale, Occasion};
+use bailiwick_core::ranking::{BlendPart, Blends, Occasion, RelevanceScale};
 use bailiwick_learning::{CirclePlan, DomainLists, PrivacyCost, describe_disclosure};
 use bailiwick_node_cluster::control;
 use bailiwick_proto::peer::Serving;
@@ -149,7 +149,7 @@ fn blends_to_proto(blends: Blends) -> Vec<v1::OccasionWeights> {
             occasion: occasion.as_str().into(),
             parts: parts.into(),
             stale: blend.stale.into(),
-            powers: FitScale::ALL
+            powers: RelevanceScale::ALL
                 .map(|it| (it.as_str().to_owned(), blend.powers.get(it).into()))
                 .into(),
         }

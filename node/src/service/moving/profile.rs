@@ -59,7 +59,7 @@ impl UserMove<'_> {
         }
         if CountingPolicy::from_decision(terms.receiver) == CountingPolicy::Counted {
             let catalog = self.service.events.item_catalog.view();
-            let listed = items.iter().filter(|item| catalog.find_row(item).is_some());
+            let listed = items.iter().filter(|item| catalog.find_index(item).is_some());
             profile.counted_items = listed.map(ItemId::to_string).collect();
         }
         let when =

@@ -345,7 +345,7 @@ impl RecommendService {
         for fault in &ranking.failures {
             tracing::error!(%fault, "a source failed");
         }
-        let rows: Vec<_> = ranking.items.iter().map(|item| item.row).collect();
+        let rows: Vec<_> = ranking.items.iter().map(|item| item.index).collect();
         let measure = || self.list_meter.measure_rows(caller.home(), decision, &catalog, &rows);
         let measured = meter.run_stage(RequestStage::Measure, measure);
         let objectives = find_objectives(query, &catalog).unwrap_or(self.ranking.objectives);
@@ -363,7 +363,7 @@ impl RecommendService {
         });
         let life_ms =
             if query.purpose == ListPurpose::Feed { FEED_LIFE_MS } else { MESSAGE_LIFE_MS };
-        let ends = ranking.items.iter().filter_map(|item| catalog.metadata(item.row)?.expires);
+        let ends = ranking.items.iter().filter_map(|item| catalog.metadata(item.index)?.expires);
         let texts = self.load_list_texts(query, &ranking);
         let explain = || items_to_proto(&ranking, &catalog, &history, disclosure, query, &texts);
         let answer = v1::RecommendResponse {

@@ -2,7 +2,7 @@
 
 use bailiwick_core::ids::Jurisdiction;
 use bailiwick_core::policy::{AgeBand, ClosedEnum as _, Decision, GlobalPrivacyControl, PackRef};
-use bailiwick_core::ranking::{ItemLookup as _, RowId};
+use bailiwick_core::ranking::{ItemIndex, ItemLookup as _};
 use bailiwick_core::report::{CensusCell, ListMeasure, measure_list};
 use bailiwick_core::rng::CounterRng;
 use bailiwick_node_ranking::catalog::CatalogView;
@@ -62,7 +62,7 @@ impl ListMeter {
     }
 
     /// Returns each item's share of all that users took. An item without a count has one user.
-    fn share_items<'a>(&self, catalog: &'a CatalogView<'_>) -> impl Fn(RowId) -> f64 + 'a {
+    fn share_items<'a>(&self, catalog: &'a CatalogView<'_>) -> impl Fn(ItemIndex) -> f64 + 'a {
         let served = catalog.served_lists();
         let mut taken = self.taken.lock();
         if let Some(served) = served.filter(|served| served.stamp.built_ms != taken.0) {
@@ -71,7 +71,7 @@ impl ListMeter {
         }
         let all = (taken.1 + catalog.len() as u64) as f64;
         move |row| {
-            let users = served.and_then(|it| Some(it.lists.count_users(it.row_to_number(row)?)));
+            let users = served.and_then(|it| Some(it.lists.count_users(it.index_to_number(row)?)));
             f64::from(users.unwrap_or_default() + 1) / all
         }
     }
@@ -82,7 +82,7 @@ impl ListMeter {
         home: &Jurisdiction,
         decision: &Decision,
         catalog: &CatalogView<'_>,
-        rows: &[RowId],
+        rows: &[ItemIndex],
     ) -> Option<MeasuredList> {
         if decision.epsilon_max().is_some() {
             return None;

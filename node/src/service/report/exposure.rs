@@ -43,12 +43,12 @@ impl ListExposure {
         let find_counted = |row| catalog.metadata(row).filter(|item| !item.is_sensitive);
         let mut creators = Vec::new();
         for (position, item) in (1..).zip(&ranking.items) {
-            if let Some(creator) = find_counted(item.row).and_then(|it| it.creator.as_deref()) {
+            if let Some(creator) = find_counted(item.index).and_then(|it| it.creator.as_deref()) {
                 let attention = ATTENTION_PARTS * position_to_attention(position);
                 creators.push((hash_text(creator), attention as u64));
             }
         }
-        let explored = ranking.explored_rows.iter().filter_map(|drawn| find_counted(drawn.row));
+        let explored = ranking.explored_items.iter().filter_map(|drawn| find_counted(drawn.index));
         let explored = explored.map(|item| item.id.stable_hash()).collect();
         Self { creators, explored, has_fair_attention }
     }
@@ -169,7 +169,8 @@ impl CreatorDues {
         let mut users_by_creator = BTreeMap::<&str, u64>::new();
         for (row, item) in catalog.iter_items().filter(|(_, item)| !item.is_sensitive) {
             if let Some(creator) = &item.creator {
-                let users = served.row_to_number(row).map_or(0, |it| served.lists.count_users(it));
+                let users =
+                    served.index_to_number(row).map_or(0, |it| served.lists.count_users(it));
                 *users_by_creator.entry(creator).or_default() += u64::from(users);
             }
         }

@@ -5,7 +5,7 @@ use std::fmt;
 
 use bailiwick_core::policy::{OriginQuotas, Ratio};
 use bailiwick_core::ranking::{
-    CategoryDistribution, ObjectiveContext, RowId, SlateConstraints, compose_slate,
+    CategoryDistribution, ItemIndex, ObjectiveContext, SlateConstraints, compose_slate,
     intra_list_diversity,
 };
 use bailiwick_learning::EmbeddingModel;
@@ -63,7 +63,7 @@ pub struct ConstraintSweep {
 pub(in crate::eval) struct SweepContext<'a> {
     pub(in crate::eval) evaluator: &'a Evaluator<'a>,
     pub(in crate::eval) catalog: SyntheticCatalog<'a>,
-    pub(in crate::eval) candidates: Vec<Vec<(RowId, f32)>>,
+    pub(in crate::eval) candidates: Vec<Vec<(ItemIndex, f32)>>,
     /// The category distribution of each user's history.
     pub(in crate::eval) category_distributions: Vec<CategoryDistribution>,
     pub(in crate::eval) threads: usize,
@@ -114,7 +114,7 @@ impl<'a> SweepContext<'a> {
             diversity: diversity as f32,
             origin_quotas: OriginQuotas(share.into_iter().collect()),
         };
-        let of = |ranked: &Vec<(RowId, f32)>| {
+        let of = |ranked: &Vec<(ItemIndex, f32)>| {
             compose_slate(
                 &self.catalog,
                 ranked,
@@ -124,9 +124,10 @@ impl<'a> SweepContext<'a> {
             )
         };
         let composed = map_parallel(&self.candidates, self.threads, of)?;
-        let rows =
-            |items: &[(RowId, f32)]| items.iter().map(|(row, _)| *row).collect::<Vec<RowId>>();
-        let slates: Vec<Vec<RowId>> = composed.iter().map(|slate| rows(&slate.items)).collect();
+        let rows = |items: &[(ItemIndex, f32)]| {
+            items.iter().map(|(row, _)| *row).collect::<Vec<ItemIndex>>()
+        };
+        let slates: Vec<Vec<ItemIndex>> = composed.iter().map(|slate| rows(&slate.items)).collect();
         let evaluation = self.evaluator.evaluate_slates(&slates);
         let ndcg = mean(evaluation.user_metrics.iter().map(|(_, metrics)| metrics.ndcg));
         let unmet =
@@ -148,7 +149,7 @@ impl<'a> SweepContext<'a> {
 
 /// Returns the best items, and as many of the best local items as a local share may need.
 #[expect(clippy::indexing_slicing, reason = "the rows are selected from these scores")]
-fn select_candidates(scores: &[f32], without: &[u32]) -> Vec<(RowId, f32)> {
+fn select_candidates(scores: &[f32], without: &[u32]) -> Vec<(ItemIndex, f32)> {
     let mut local = scores.to_vec();
     for (_, score) in local.iter_mut().enumerate().filter(|(item, _)| !is_local(*item)) {
         *score = f32::NEG_INFINITY;
@@ -158,7 +159,7 @@ fn select_candidates(scores: &[f32], without: &[u32]) -> Vec<(RowId, f32)> {
     rows.extend(select_top_items(local, without, f32::NEG_INFINITY, SLATE_LEN));
     rows.sort_unstable();
     rows.dedup();
-    let mut found: Vec<(RowId, f32)> =
+    let mut found: Vec<(ItemIndex, f32)> =
         rows.into_iter().map(|row| (row, scores[row as usize])).collect();
     found.sort_by(|a, b| b.1.total_cmp(&a.1).then(a.0.cmp(&b.0)));
     found

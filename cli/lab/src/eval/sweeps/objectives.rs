@@ -5,7 +5,7 @@ use std::num::NonZeroU64;
 
 use bailiwick_core::policy::Ratio;
 use bailiwick_core::ranking::{
-    CategoryDistribution, ObjectiveContext, RowId, SlateConstraints, SlateObjectives,
+    CategoryDistribution, ItemIndex, ObjectiveContext, SlateConstraints, SlateObjectives,
     calibration_divergence, compose_slate,
 };
 use serde::Serialize;
@@ -55,7 +55,7 @@ pub struct ObjectiveCurves {
 }
 
 /// The measure of how well a slate meets an objective, for a user with this category distribution.
-type ObjectiveMeasure = fn(&SweepContext<'_>, &CategoryDistribution, &[RowId]) -> f64;
+type ObjectiveMeasure = fn(&SweepContext<'_>, &CategoryDistribution, &[ItemIndex]) -> f64;
 
 fn weigh_objectives(calibration: f64, freshness: f64) -> SlateObjectives {
     let weights = Ratio::new(calibration).zip(Ratio::new(freshness));
@@ -133,9 +133,9 @@ impl SweepContext<'_> {
         let half_life =
             NonZeroU64::new(u64::try_from(self.catalog.reference_time().0 / 4).unwrap_or(1));
         let objectives = objectives.with_half_life_ms(half_life.unwrap_or(NonZeroU64::MIN));
-        let users: Vec<(&Vec<(RowId, f32)>, &CategoryDistribution)> =
+        let users: Vec<(&Vec<(ItemIndex, f32)>, &CategoryDistribution)> =
             self.candidates.iter().zip(&self.category_distributions).collect();
-        let of = |(ranked, distribution): &(&Vec<(RowId, f32)>, &CategoryDistribution)| {
+        let of = |(ranked, distribution): &(&Vec<(ItemIndex, f32)>, &CategoryDistribution)| {
             let context = ObjectiveContext {
                 objectives,
                 target_distribution: (*distribution).clone(),
@@ -150,12 +150,12 @@ impl SweepContext<'_> {
                 &SlateConstraints::default(),
                 &context,
             );
-            let rows: Vec<RowId> = slate.items.iter().map(|(row, _)| *row).collect();
+            let rows: Vec<ItemIndex> = slate.items.iter().map(|(row, _)| *row).collect();
             let reached = reached(self, distribution, &rows);
             (rows, reached)
         };
         let composed = map_parallel(&users, self.threads, of)?;
-        let (slates, reached): (Vec<Vec<RowId>>, Vec<f64>) = composed.into_iter().unzip();
+        let (slates, reached): (Vec<Vec<ItemIndex>>, Vec<f64>) = composed.into_iter().unzip();
         let evaluation = self.evaluator.evaluate_slates(&slates);
         Ok(ObjectivePoint {
             setting,

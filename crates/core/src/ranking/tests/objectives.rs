@@ -36,35 +36,41 @@ fn weighing(calibration: f64, freshness: f64) -> SlateObjectives {
     SlateObjectives::from_weights(ratio(calibration), ratio(freshness)).unwrap()
 }
 
-fn aims(catalog: &Few, history: &[RowId], objectives: SlateObjectives) -> ObjectiveContext {
-    let target = CategoryDistribution::from_rows(catalog, history.iter().map(|row| (*row, 1.0)));
+fn aims(catalog: &Few, history: &[ItemIndex], objectives: SlateObjectives) -> ObjectiveContext {
+    let target =
+        CategoryDistribution::from_items(catalog, history.iter().map(|index| (*index, 1.0)));
     ObjectiveContext { objectives, target_distribution: target, ..ObjectiveContext::default() }
 }
 
-fn falling(catalog: &Few) -> Vec<(RowId, f32)> {
-    (0..).take(catalog.items.len()).map(|row: RowId| (row, 1.0 / (row + 1) as f32)).collect()
+fn falling(catalog: &Few) -> Vec<(ItemIndex, f32)> {
+    (0..)
+        .take(catalog.items.len())
+        .map(|index: ItemIndex| (index, 1.0 / (index + 1) as f32))
+        .collect()
 }
 
-fn shown(slate: &Slate) -> Vec<RowId> {
-    slate.items.iter().map(|(row, _)| *row).collect()
+fn shown(slate: &Slate) -> Vec<ItemIndex> {
+    slate.items.iter().map(|(index, _)| *index).collect()
 }
 
 /// Computes the calibration divergence term by term, as defined.
-fn by_terms(catalog: &Few, history: &[RowId], rows: &[RowId]) -> f64 {
-    let has =
-        |row: RowId, name: &str| catalog.items[row as usize].0.category.iter().any(|c| c == name);
-    let part = |row: RowId, name: &str| {
-        let categories = catalog.items[row as usize].0.category.len().max(1);
-        if has(row, name) { 1.0 / categories as f64 } else { 0.0 }
+fn by_terms(catalog: &Few, history: &[ItemIndex], indices: &[ItemIndex]) -> f64 {
+    let has = |index: ItemIndex, name: &str| {
+        catalog.items[index as usize].0.category.iter().any(|c| c == name)
     };
-    let counted = history.iter().filter(|row| !catalog.items[**row as usize].0.category.is_empty());
+    let part = |index: ItemIndex, name: &str| {
+        let categories = catalog.items[index as usize].0.category.len().max(1);
+        if has(index, name) { 1.0 / categories as f64 } else { 0.0 }
+    };
+    let counted =
+        history.iter().filter(|index| !catalog.items[**index as usize].0.category.is_empty());
     let counted = counted.count() as f64;
     let place = |at: usize| 1.0 / (2.0 + at as f64).log2();
-    let weight: f64 = (0..rows.len()).map(place).sum();
+    let weight: f64 = (0..indices.len()).map(place).sum();
     let term = |name: &&str| {
-        let p = history.iter().map(|row| part(*row, name)).sum::<f64>() / counted;
-        let q = rows.iter().enumerate().map(|(at, row)| place(at) * part(*row, name));
-        let q = if rows.is_empty() { 0.0 } else { q.sum::<f64>() / weight };
+        let p = history.iter().map(|index| part(*index, name)).sum::<f64>() / counted;
+        let q = indices.iter().enumerate().map(|(at, index)| place(at) * part(*index, name));
+        let q = if indices.is_empty() { 0.0 } else { q.sum::<f64>() / weight };
         if p > 0.0 { p * (p / (0.99 * q + 0.01 * p)).ln() } else { 0.0 }
     };
     CATEGORIES.iter().map(term).sum()
@@ -73,7 +79,7 @@ fn by_terms(catalog: &Few, history: &[RowId], rows: &[RowId]) -> f64 {
 /// Composes a slate with the algorithm that existed before objectives.
 fn without_objectives(
     catalog: &Few,
-    ranked: &[(RowId, f32)],
+    ranked: &[(ItemIndex, f32)],
     limit: usize,
     constraints: &SlateConstraints,
 ) -> Slate {
@@ -85,9 +91,9 @@ fn without_objectives(
         while chosen.len() < limit {
             let due = quota.required_items() > 0 && quota.required_items() >= limit - chosen.len();
             let mut best: Option<(usize, u8, f32)> = None;
-            for (at, (row, score)) in left.iter().enumerate() {
-                let gain = if due { quota.quota_gain(catalog, *row) } else { 0 };
-                let near = catalog.embedding(*row).map_or(0.0, |vector| sum.dot(vector));
+            for (at, (index, score)) in left.iter().enumerate() {
+                let gain = if due { quota.quota_gain(catalog, *index) } else { 0 };
+                let near = catalog.embedding(*index).map_or(0.0, |vector| sum.dot(vector));
                 let distance = (1.0 - near / usize_to_f32(chosen.len().max(1))) / 2.0;
                 let value = (1.0 - trade) * score / ranked[0].1 + trade * distance;
                 if best.is_none_or(|(_, most, highest)| (gain, value) > (most, highest)) {
@@ -102,8 +108,8 @@ fn without_objectives(
             chosen.push(item);
         }
         chosen.sort_by(|a, b| b.1.total_cmp(&a.1).then(a.0.cmp(&b.0)));
-        let rows: Vec<RowId> = chosen.iter().map(|(row, _)| *row).collect();
-        (chosen, intra_list_diversity(catalog, &rows))
+        let indices: Vec<ItemIndex> = chosen.iter().map(|(index, _)| *index).collect();
+        (chosen, intra_list_diversity(catalog, &indices))
     };
     let mut best = by(0.0);
     if best.1 < constraints.diversity {
@@ -120,8 +126,8 @@ fn without_objectives(
             (low, high) = if enough { (low, trade) } else { (trade, high) };
         }
     }
-    let rows: Vec<RowId> = best.0.iter().map(|(row, _)| *row).collect();
-    Slate { items: best.0, unmet_constraints: constraints.find_unmet(catalog, &rows) }
+    let indices: Vec<ItemIndex> = best.0.iter().map(|(index, _)| *index).collect();
+    Slate { items: best.0, unmet_constraints: constraints.find_unmet(catalog, &indices) }
 }
 
 proptest! {
@@ -149,31 +155,31 @@ proptest! {
     fn the_divergence_and_what_an_item_gains_follow_the_definition(
         looks in looks(),
         history in vec(0_u32..40, 1..20),
-        rows in vec(0_u32..40, 0..20),
+        indices in vec(0_u32..40, 0..20),
         next in 0_u32..40,
     ) {
         let mut catalog = Few::plain(40).looking(&looks);
         catalog.items.push((item(40), Vec::new()));
         let target =
-            CategoryDistribution::from_rows(&catalog, history.iter().map(|row| (*row, 1.0)));
-        let with = |row: RowId| [rows.as_slice(), &[row]].concat();
+            CategoryDistribution::from_items(&catalog, history.iter().map(|index| (*index, 1.0)));
+        let with = |index: ItemIndex| [indices.as_slice(), &[index]].concat();
         let near = |a: f64, b: f64| (a - b).abs() < 1e-9;
         if target.is_empty() {
-            prop_assert_eq!(calibration_divergence(&catalog, &target, &rows), 0.0);
+            prop_assert_eq!(calibration_divergence(&catalog, &target, &indices), 0.0);
             return Ok(());
         }
         prop_assert!(near(
-            calibration_divergence(&catalog, &target, &rows),
-            by_terms(&catalog, &history, &rows)
+            calibration_divergence(&catalog, &target, &indices),
+            by_terms(&catalog, &history, &indices)
         ));
         let mut state = super::super::calibration::CalibrationState::new(&target);
-        for row in &rows {
-            state.add_item(&target.item_categories(&catalog, *row));
+        for index in &indices {
+            state.add_item(&target.item_categories(&catalog, *index));
         }
         let gain = state.calibration_gain(&target.item_categories(&catalog, next));
         let nothing = by_terms(&catalog, &history, &with(40));
         let place = |at: usize| 1.0 / (2.0 + at as f64).log2();
-        let part = place(rows.len()) / (0..=rows.len()).map(place).sum::<f64>();
+        let part = place(indices.len()) / (0..=indices.len()).map(place).sum::<f64>();
         let gained = nothing - by_terms(&catalog, &history, &with(next));
         prop_assert!(near(gain * part, gained), "{} {}", gain * part, gained);
     }
@@ -221,8 +227,8 @@ proptest! {
         let catalog = Few::of(vectors).from(&origins).looking(&looks);
         let ranked = falling(&catalog);
         let constraints = SlateConstraints { diversity, origin_quotas: quotas };
-        let there: Vec<RowId> =
-            history.into_iter().filter(|row| (*row as usize) < catalog.items.len()).collect();
+        let there: Vec<ItemIndex> =
+            history.into_iter().filter(|index| (*index as usize) < catalog.items.len()).collect();
         let wish = weighing(calibration, freshness).with_creator_share_max(ratio(share));
         let of = |objectives| {
             compose_slate(
@@ -231,12 +237,12 @@ proptest! {
         };
         let plain = of(SlateObjectives::default());
         let slate = of(wish);
-        let rows = shown(&slate);
-        prop_assert_eq!(rows.len(), limit.min(ranked.len()));
-        let distinct: std::collections::BTreeSet<_> = rows.iter().collect();
-        prop_assert_eq!(distinct.len(), rows.len());
+        let indices = shown(&slate);
+        prop_assert_eq!(indices.len(), limit.min(ranked.len()));
+        let distinct: std::collections::BTreeSet<_> = indices.iter().collect();
+        prop_assert_eq!(distinct.len(), indices.len());
         prop_assert!(slate.items.iter().all(|item| ranked.contains(item)));
-        prop_assert_eq!(&slate.unmet_constraints, &constraints.find_unmet(&catalog, &rows));
+        prop_assert_eq!(&slate.unmet_constraints, &constraints.find_unmet(&catalog, &indices));
         prop_assert!(slate.unmet_constraints.len() <= plain.unmet_constraints.len(), "{slate:?} {plain:?}");
     }
 
@@ -270,15 +276,17 @@ fn check_creator_share(
     let wish = weighing(0.0, freshness).with_creator_share_max(ratio(millionths as f64 / 1e6));
     let ranked = falling(&catalog);
     let context = aims(&catalog, &[], wish);
-    let rows =
+    let indices =
         shown(&compose_slate(&catalog, &ranked, limit, &SlateConstraints::default(), &context));
-    let creator = |row: RowId| catalog.items[row as usize].0.creator.clone();
+    let creator = |index: ItemIndex| catalog.items[index as usize].0.creator.clone();
     let most = (limit * millionths / 1_000_000).max(1);
-    let items = |name: &str| rows.iter().filter(|r| creator(**r).as_deref() == Some(name)).count();
+    let items =
+        |name: &str| indices.iter().filter(|r| creator(**r).as_deref() == Some(name)).count();
     let above = CREATORS.iter().any(|name| items(name) > most);
-    let left = (0..40).filter(|row| !rows.contains(row));
-    let others = left.filter(|row| creator(*row).is_none_or(|name| items(&name) < most)).count();
-    assert!(!above || others == 0, "{others} others are left: {rows:?}");
+    let left = (0..40).filter(|index| !indices.contains(index));
+    let others =
+        left.filter(|index| creator(*index).is_none_or(|name| items(&name) < most)).count();
+    assert!(!above || others == 0, "{others} others are left: {indices:?}");
     CREATORS.map(items)
 }
 
@@ -302,7 +310,8 @@ fn a_share_just_below_three_items_allows_two() {
 /// Nine of ten of the best items are art. A user who took as much chess as art gets as much of both.
 #[test]
 fn a_history_of_two_kinds_gives_a_slate_of_two_kinds() {
-    let looks: Vec<Look> = (0..40).map(|row| (if row % 10 == 9 { 4 } else { 1 }, 0, 0)).collect();
+    let looks: Vec<Look> =
+        (0..40).map(|index| (if index % 10 == 9 { 4 } else { 1 }, 0, 0)).collect();
     let catalog = Few::plain(40).looking(&looks);
     let of = |calibration| {
         let context = aims(&catalog, &[0, 9], weighing(calibration, 0.0));
@@ -316,7 +325,7 @@ fn a_history_of_two_kinds_gives_a_slate_of_two_kinds() {
     let (plain, off) = of(0.0);
     assert_eq!(plain, [0, 1, 2, 3, 4, 5]);
     let (calibrated, near) = of(0.9);
-    assert_eq!(calibrated.iter().filter(|row| *row % 10 == 9).count(), 3, "{calibrated:?}");
+    assert_eq!(calibrated.iter().filter(|index| *index % 10 == 9).count(), 3, "{calibrated:?}");
     assert!(off > 1.9 && near < 0.05, "{off} {near}");
     assert_eq!(calibrated[0], 0, "items that calibrate equally well are sorted by relevance");
 }
@@ -346,7 +355,7 @@ fn the_new_come_first_where_only_that_counts() {
 fn what_counted_is_told_with_its_weight() {
     let catalog = Few::plain(4).looking(&[(1, 0, 0), (2, 1, 0), (1, 2, 0), (2, 3, 0)]);
     let brings = Given::new("a", &[], &[(0, 0.9), (1, 0.8), (2, 0.7)]);
-    let parameters = |history: &[RowId], objectives| {
+    let parameters = |history: &[ItemIndex], objectives| {
         let request =
             RankingRequest { objectives: aims(&catalog, history, objectives), ..rules(&[], 2) };
         let ranking = ranked(&request, &[&brings], &[], &catalog);

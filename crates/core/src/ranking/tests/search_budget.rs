@@ -7,17 +7,20 @@ use super::*;
 #[test]
 fn a_search_that_finds_nothing_ends_with_its_budget() {
     let looked_at = Cell::new(0);
-    let keep = |_: RowId| {
+    let keep = |_: ItemIndex| {
         looked_at.set(looked_at.get() + 1);
         false
     };
-    let filter = RowFilter::new(&keep);
-    assert_eq!(filter.select(0..RowId::MAX).count(), 0);
-    assert_eq!(looked_at.get(), ROWS_PER_SEARCH_MAX);
-    assert!(!filter.allows(0) && looked_at.get() == ROWS_PER_SEARCH_MAX, "nothing passes any more");
+    let filter = ItemFilter::new(&keep);
+    assert_eq!(filter.select(0..ItemIndex::MAX).count(), 0);
+    assert_eq!(looked_at.get(), ITEMS_PER_SEARCH_MAX);
+    assert!(
+        !filter.allows(0) && looked_at.get() == ITEMS_PER_SEARCH_MAX,
+        "nothing passes any more"
+    );
 }
 
-/// A source that goes through the rows of a catalog of 300 items.
+/// A source that goes through a catalog of 300 items.
 struct Walking;
 
 impl CandidateSource for Walking {
@@ -29,16 +32,16 @@ impl CandidateSource for Walking {
         SignalSet::default()
     }
 
-    fn searches_all_rows(&self) -> bool {
+    fn searches_all_items(&self) -> bool {
         true
     }
 
     fn find_candidates(
         &self,
         wanted: usize,
-        filter: &RowFilter<'_>,
-    ) -> Result<Vec<(RowId, SourceScore)>, SourceError> {
-        Ok(filter.select(0..300).take(wanted).map(|row| (row, Making::part(1.0))).collect())
+        filter: &ItemFilter<'_>,
+    ) -> Result<Vec<(ItemIndex, SourceScore)>, SourceError> {
+        Ok(filter.select(0..300).take(wanted).map(|index| (index, Making::part(1.0))).collect())
     }
 }
 
@@ -50,20 +53,20 @@ impl CandidateFilter for DropAll {
         "all"
     }
 
-    fn is_allowed(&self, _: RowId, _: &ItemMetadata) -> bool {
+    fn is_allowed(&self, _: ItemIndex, _: &ItemMetadata) -> bool {
         self.0.set(self.0.get() + 1);
         false
     }
 }
 
-/// One source goes through the catalog. The others then know that no row passes.
+/// One source goes through the catalog. The others then know that no item passes.
 #[test]
 fn a_filter_that_matches_nothing_costs_one_search() {
     let looked_at = Rc::new(Cell::new(0));
     let filters: [Box<dyn CandidateFilter>; 1] = [Box::new(DropAll(looked_at.clone()))];
-    let bring = |wanted: usize, keep: &dyn Fn(RowId) -> bool| {
-        let rows = (0..300).filter(|row| keep(*row)).take(wanted);
-        rows.map(|row| (row, 1.0)).collect::<Vec<(RowId, f32)>>()
+    let bring = |wanted: usize, keep: &dyn Fn(ItemIndex) -> bool| {
+        let indices = (0..300).filter(|index| keep(*index)).take(wanted);
+        indices.map(|index| (index, 1.0)).collect::<Vec<(ItemIndex, f32)>>()
     };
     let other = Making { bring: &bring, opinion: |_| None, reason: |_| None };
     let sources: [Box<dyn CandidateSource + '_>; 2] = [Box::new(Walking), Box::new(other)];

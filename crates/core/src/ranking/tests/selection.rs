@@ -3,9 +3,9 @@
 use super::*;
 use crate::rng::CounterRng;
 
-const ITEMS: RowId = 1000;
+const ITEMS: ItemIndex = 1000;
 
-/// A source with a random score for every row.
+/// A source with a random score for every item.
 struct CountingSource {
     name: &'static str,
     draws: CounterRng,
@@ -25,8 +25,8 @@ impl CountingSource {
         }
     }
 
-    fn draw_score(&self, row: RowId) -> SourceScore {
-        let score = 10.0 / (10 + self.draws.draw_below(row.into(), 500)) as f32;
+    fn draw_score(&self, index: ItemIndex) -> SourceScore {
+        let score = 10.0 / (10 + self.draws.draw_below(index.into(), 500)) as f32;
         SourceScore { source: self.name, signal: None, score, explanation_item: None }
     }
 }
@@ -43,18 +43,18 @@ impl CandidateSource for &CountingSource {
     fn find_candidates(
         &self,
         wanted: usize,
-        _: &RowFilter<'_>,
-    ) -> Result<Vec<(RowId, SourceScore)>, SourceError> {
-        let mut found: Vec<_> = (0..ITEMS).map(|row| (row, self.draw_score(row))).collect();
+        _: &ItemFilter<'_>,
+    ) -> Result<Vec<(ItemIndex, SourceScore)>, SourceError> {
+        let mut found: Vec<_> = (0..ITEMS).map(|index| (index, self.draw_score(index))).collect();
         found.sort_by(|a, b| b.1.score.total_cmp(&a.1.score));
         found.truncate(wanted);
         self.bound.set(found.last().map(|(_, last)| last.score));
         Ok(found)
     }
 
-    fn score(&self, row: RowId) -> Option<SourceScore> {
+    fn score(&self, index: ItemIndex) -> Option<SourceScore> {
         self.score_count.set(self.score_count.get() + 1);
-        Some(self.draw_score(row))
+        Some(self.draw_score(index))
     }
 
     fn score_bound(&self) -> Option<f32> {
@@ -64,7 +64,7 @@ impl CandidateSource for &CountingSource {
 
 #[test]
 fn bounds_save_most_scores_and_change_no_slate() {
-    let catalog = Few::of((0..ITEMS).map(|row| vec![1.0, (row % 7) as f32]));
+    let catalog = Few::of((0..ITEMS).map(|index| vec![1.0, (index % 7) as f32]));
     for seed in 0..60 {
         let mut request = rules(&[], 1 + seed as usize);
         let has_minimum = seed % 10 == 9;

@@ -1,6 +1,6 @@
 //! Tests of what orders teach.
 
-use bailiwick_core::ranking::FitScale;
+use bailiwick_core::ranking::RelevanceScale;
 
 use super::*;
 
@@ -91,7 +91,8 @@ fn beans_are_bought_again_and_grinders_are_not_even_those_that_nobody_has_bought
 fn this_season_s_item_outsells_last_season_s() {
     let sales = build_linked(&[customers(90, &[&[0]], 0), customers(9, &[&[1]], 90)]).sales;
     assert_eq!(sales.best_sellers(), [1, 0]);
-    let [past, present] = [0, 1].map(|item| sales.scales_of(Some(item)).get(FitScale::Momentum));
+    let [past, present] =
+        [0, 1].map(|item| sales.scales_of(Some(item)).get(RelevanceScale::Momentum));
     assert!(past < 0.0 && present > 0.0);
 }
 

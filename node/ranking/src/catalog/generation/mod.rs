@@ -1,5 +1,5 @@
-//! Writes a generation to a file and imports it again. Row numbers differ between nodes, so the file names the
-//! item of each row.
+//! Writes a generation to a file and imports it again. Item indices differ between nodes, so the file names the
+//! item at each index.
 
 mod error;
 #[cfg(test)]
@@ -11,14 +11,14 @@ use std::path::Path;
 
 use bailiwick_ann::{IndexOptions, LiveIndex, MergeReport};
 use bailiwick_core::ids::{ItemId, NodeName};
-use bailiwick_core::ranking::{ItemLookup as _, RowId};
+use bailiwick_core::ranking::{ItemIndex, ItemLookup as _};
 use bailiwick_proto::store::{GenerationItems, GenerationManifest};
 use prost::Message as _;
 
 use crate::blobs::{BlobId, BlobStore};
 use crate::catalog::{CatalogView, FORMAT, ItemCatalog, space_to_row};
 
-/// The number of rows looked up under one lock. Writers of the catalog wait no longer than for these.
+/// The number of items looked up under one lock. Writers of the catalog wait no longer than for these.
 const LOOKUP_CHUNK_LEN: usize = 4096;
 
 /// Looks up all `keys` in the catalog that the index belongs to, one chunk at a time.
@@ -31,7 +31,7 @@ fn look_up_in_chunks<T, U>(
     let mut found = Vec::with_capacity(keys.len());
     for chunk in keys.chunks(LOOKUP_CHUNK_LEN) {
         let view = catalog.view();
-        if !view.item_index().is_some_and(|current| std::ptr::eq(current, index)) {
+        if !view.vector_index().is_some_and(|current| std::ptr::eq(current, index)) {
             return Err(GenerationError::Reloaded);
         }
         found.extend(chunk.iter().map(|key| find(&view, key)));
@@ -39,22 +39,26 @@ fn look_up_in_chunks<T, U>(
     Ok(found)
 }
 
-/// Returns the item ids of some rows. An id is empty if the item is gone.
-fn rows_to_item_ids(catalog: &ItemCatalog, index: &LiveIndex, rows: &[RowId]) -> Vec<String> {
-    let id = |view: &CatalogView<'_>, row: &RowId| {
-        view.metadata(*row).map_or_else(String::new, |metadata| metadata.id.to_string())
+/// Returns the item ids at some indices. An id is empty if the item is gone.
+fn indices_to_item_ids(
+    catalog: &ItemCatalog,
+    index: &LiveIndex,
+    indices: &[ItemIndex],
+) -> Vec<String> {
+    let id = |view: &CatalogView<'_>, item: &ItemIndex| {
+        view.metadata(*item).map_or_else(String::new, |metadata| metadata.id.to_string())
     };
-    look_up_in_chunks(catalog, index, rows, id).unwrap_or_default()
+    look_up_in_chunks(catalog, index, indices, id).unwrap_or_default()
 }
 
-/// Returns this node's rows of the item ids in a file.
-fn item_ids_to_rows(
+/// Returns this node's indices of the item ids in a file.
+fn item_ids_to_indices(
     catalog: &ItemCatalog,
     index: &LiveIndex,
     ids: &[String],
-) -> Result<Vec<Option<RowId>>, GenerationError> {
+) -> Result<Vec<Option<ItemIndex>>, GenerationError> {
     look_up_in_chunks(catalog, index, ids, |view, id| {
-        view.find_own_row(&ItemId::new(id.as_str()).ok()?)
+        view.find_own_index(&ItemId::new(id.as_str()).ok()?)
     })
 }
 
@@ -71,8 +75,8 @@ pub fn write_generation_file(
     // harm.
     let log_index = catalog.applied_index();
     let temp_path = store.new_temp_path();
-    index.save_with_note(&temp_path, log_index, |rows| {
-        GenerationItems { items: rows_to_item_ids(catalog, index, rows) }.encode_to_vec()
+    index.save_with_note(&temp_path, log_index, |indices| {
+        GenerationItems { items: indices_to_item_ids(catalog, index, indices) }.encode_to_vec()
     })?;
     let BlobId { sha256, length } = store.commit_temp_file(&temp_path)?;
     Ok(GenerationManifest {
@@ -100,6 +104,6 @@ pub fn import_generation_file(
     }
     let items = GenerationItems::decode(opened.note.as_slice());
     let items = items.map_err(|_| GenerationError::WrongContent("its items can't be read"))?.items;
-    let rows = item_ids_to_rows(catalog, index, &items)?;
-    Ok(index.import_generation(opened.index, &rows)?)
+    let indices = item_ids_to_indices(catalog, index, &items)?;
+    Ok(index.import_generation(opened.index, &indices)?)
 }

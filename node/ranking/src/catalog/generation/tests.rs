@@ -30,7 +30,7 @@ fn items(numbers: impl Iterator<Item = u16>) -> CatalogReplica {
 }
 
 fn built(replica: &CatalogReplica, store: &BlobStore) -> (GenerationManifest, MergeReport) {
-    let index = replica.catalog.item_index().unwrap();
+    let index = replica.catalog.vector_index().unwrap();
     let merged = index.merge().unwrap();
     let node = "eu-west-1".parse().unwrap();
     (write_generation_file(&replica.catalog, &index, &merged, store, &node).unwrap(), merged)
@@ -41,7 +41,7 @@ fn take(
     store: &BlobStore,
     manifest: &GenerationManifest,
 ) -> Result<MergeReport, GenerationError> {
-    let index = replica.catalog.item_index().unwrap();
+    let index = replica.catalog.vector_index().unwrap();
     import_generation_file(&replica.catalog, &index, manifest, &store.blob_path(&manifest.sha256))
 }
 
@@ -65,7 +65,7 @@ fn what_was_built_there_is_found_here_and_what_changed_since_too() {
     let merged = take(&here, &store, &manifest).unwrap();
     assert_eq!(merged.rows, usize::from(ITEMS) - 2);
     assert_eq!(
-        here.catalog.item_index().unwrap().unmerged_len(),
+        here.catalog.vector_index().unwrap().unmerged_len(),
         2,
         "the new one and the changed one"
     );
@@ -87,7 +87,7 @@ fn a_file_that_is_not_what_was_named_leaves_the_index_as_it_was() {
     let here = items(0..ITEMS);
     let check = |manifest: &GenerationManifest| {
         assert!(take(&here, &store, manifest).is_err());
-        let index = here.catalog.item_index().unwrap();
+        let index = here.catalog.vector_index().unwrap();
         assert_eq!((index.generation(), index.unmerged_len()), (0, usize::from(ITEMS)));
     };
     check(&GenerationManifest { log_index: manifest.log_index + 1, ..manifest.clone() });

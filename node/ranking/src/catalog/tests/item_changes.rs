@@ -89,7 +89,7 @@ fn a_sku_belongs_to_one_product() {
 #[test]
 fn a_change_keeps_what_it_does_not_name_and_leaves_the_index_alone() {
     let mut replica = shop();
-    let index = replica.catalog.item_index().unwrap();
+    let index = replica.catalog.vector_index().unwrap();
     index.merge().unwrap();
     let change =
         json!({"item": "shirt", "attributes": {"price": 25.5, "color": null, "tags": ["eco"]}});
@@ -104,7 +104,7 @@ fn a_change_keeps_what_it_does_not_name_and_leaves_the_index_alone() {
 }
 
 #[test]
-fn a_catalog_that_changes_nightly_uses_its_rows_again() {
+fn a_catalog_that_changes_nightly_uses_its_indices_again() {
     let mut replica = CatalogReplica::new();
     for night in 0..5_u8 {
         let ids: Vec<_> = (0..10).map(|number| format!("{night}-{number}")).collect();

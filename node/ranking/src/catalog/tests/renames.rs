@@ -19,7 +19,7 @@ fn resolve_ids(replica: &CatalogReplica) -> String {
     let resolve = || {
         let view = replica.catalog.view();
         let find =
-            |id: &str| Some(view.metadata(view.find_row(&id.parse().ok()?)?)?.id.to_string());
+            |id: &str| Some(view.metadata(view.find_index(&id.parse().ok()?)?)?.id.to_string());
         ["a", "b", "c"].map(|id| find(id).unwrap_or_else(|| "-".to_owned())).concat()
     };
     let before = resolve();
@@ -107,7 +107,7 @@ fn what_was_learned_under_a_former_id_serves_the_new_one_at_once() {
     replica.catalog.serve_lists(Arc::new(ServedLists { numbering, ..ServedLists::default() }));
     let find_bound_item = |replica: &CatalogReplica| {
         let view = replica.catalog.view();
-        let row = view.served_lists().unwrap().number_to_row(0).unwrap();
+        let row = view.served_lists().unwrap().number_to_index(0).unwrap();
         view.metadata(row).unwrap().id.to_string()
     };
 

@@ -12,11 +12,11 @@ pub use orders::{HeldBackOrder, OrderLesson};
 
 use bailiwick_core::policy::AlgorithmVariant;
 use bailiwick_core::ranking::{
-    BlendTrial, Candidate, CandidateFilter, CandidateSource, PartScores, RankingRequest, RowId,
+    BlendTrial, Candidate, CandidateFilter, CandidateSource, ItemIndex, PartScores, RankingRequest,
     collect_scores,
 };
 
-use super::source_table::{FitKind, SourceKind, SourceWeight};
+use super::source_table::{SeededKind, SourceKind, SourceWeight};
 use crate::catalog::CatalogView;
 
 /// With fewer cases the priors stay.
@@ -26,16 +26,16 @@ const CASES_MIN: usize = 50;
 struct TrialQuestion<'a> {
     sources: &'a [Box<dyn CandidateSource + 'a>],
     filters: &'a [Box<dyn CandidateFilter + 'a>],
-    taken: &'a [RowId],
+    taken: &'a [ItemIndex],
 }
 
 impl TrialQuestion<'_> {
-    /// Asks the sources, and adds their candidates as one case. `describe` gives the factors of a row's fits.
+    /// Asks the sources, and adds their candidates as one case. `describe` gives the factors of an item's relevance.
     fn add_to(
         &self,
         trial: &mut BlendTrial,
         catalog: &CatalogView<'_>,
-        describe: impl Fn(RowId) -> PartScores,
+        describe: impl Fn(ItemIndex) -> PartScores,
     ) {
         let rules = RankingRequest {
             granted_signals: AlgorithmVariant::ProfileStandard.required_signals(),
@@ -47,11 +47,11 @@ impl TrialQuestion<'_> {
         };
         let candidates = collect_scores(&rules, self.sources, self.filters, catalog);
         let find_place =
-            |row: &RowId| candidates.iter().position(|candidate| candidate.row == *row);
+            |index: &ItemIndex| candidates.iter().position(|candidate| candidate.index == *index);
         let taken: Vec<_> = self.taken.iter().filter_map(find_place).collect();
         if !taken.is_empty() {
             let scores: Vec<_> =
-                candidates.iter().map(|own| add_scores(describe(own.row), own)).collect();
+                candidates.iter().map(|own| add_scores(describe(own.index), own)).collect();
             trial.add_case(&scores, &taken);
         }
     }
@@ -62,7 +62,7 @@ fn add_scores(mut parts: PartScores, candidate: &Candidate) -> PartScores {
     for score in &candidate.source_scores {
         let part = match SourceKind::from_name(score.source).map(|kind| kind.weight) {
             Some(SourceWeight::Learned(part)) => Some(part),
-            _ => FitKind::from_name(score.source).map(|kind| kind.part),
+            _ => SeededKind::from_name(score.source).map(|kind| kind.part),
         };
         if let Some(part) = part {
             parts.scores[part as usize] = score.score;

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::{CountFloors, Signal};
 use bailiwick_core::ranking::{
-    Blend, BlendTrial, Blends, CandidateFilter, ExcludedRowsFilter, ExpiryFilter, ItemMetadata,
-    Occasion, PartScores, RowId,
+    Blend, BlendTrial, Blends, CandidateFilter, ExcludedItemsFilter, ExpiryFilter, ItemIndex,
+    ItemMetadata, Occasion, PartScores,
 };
 use bailiwick_learning::{EventTimeline, ItemTrends, TimedHistory};
 use bailiwick_proto::validate::EventKind;
@@ -21,7 +21,7 @@ use crate::models::ServedLists;
 use crate::recommend::evidence::{Evidence, ReleasedLists};
 use crate::recommend::history::PastInteraction;
 use crate::recommend::plan::RankingPlan;
-use crate::recommend::popular::{PopularItems, PopularRows};
+use crate::recommend::popular::{PopularItems, PopularityScores};
 use crate::recommend::seeds::SeedItems;
 
 /// The occasions that ask for the next item.
@@ -60,11 +60,11 @@ impl CandidateFilter for LaterItemsFilter<'_> {
         "later"
     }
 
-    fn is_allowed(&self, row: RowId, item: &ItemMetadata) -> bool {
+    fn is_allowed(&self, index: ItemIndex, item: &ItemMetadata) -> bool {
         item.published.is_some()
             || !self
                 .lists
-                .row_to_number(row)
+                .index_to_number(index)
                 .is_some_and(|item| self.timeline.is_later(item, self.moment))
     }
 }
@@ -132,8 +132,9 @@ impl BlendLesson<'_> {
             let catalog = catalog.view();
             let evidence = Evidence::from_lists(&catalog, &lists, Some(&trends), self.floors);
             past.advance_to(moment);
-            let share_of = |row| lists.row_to_number(row).map_or(1.0, |item| past.share_of(item));
-            let popular = Arc::new(self.popular.find_rows(&catalog).scale_rows(share_of));
+            let share_of =
+                |index| lists.index_to_number(index).map_or(1.0, |item| past.share_of(item));
+            let popular = Arc::new(self.popular.find_scores(&catalog).scale_scores(share_of));
             for (occasion, trial) in OCCASIONS.into_iter().zip(&mut trials) {
                 self.ask_case(&evidence, &popular, occasion, *case, trial);
             }
@@ -160,31 +161,31 @@ impl BlendLesson<'_> {
     fn ask_case(
         &self,
         evidence: &Evidence<'_>,
-        popular: &Arc<PopularRows>,
+        popular: &Arc<PopularityScores>,
         occasion: Occasion,
         case: TimedHistory<'_>,
         trial: &mut BlendTrial,
     ) {
         let Some(lists) = evidence.lists else { return };
         let Some((taken, moment)) = case.events().next_back() else { return };
-        let Some(taken) = lists.number_to_row(taken) else { return };
+        let Some(taken) = lists.number_to_index(taken) else { return };
         let seeds = build_seeds(occasion, case.without_last(1), moment, lists, evidence.catalog);
         // A request without a token does not say what the user took before.
-        let seen = seeds.items.iter().map(|seed| seed.row).collect();
+        let seen = seeds.items.iter().map(|seed| seed.index).collect();
         let filters: [Box<dyn CandidateFilter>; 3] = [
             Box::new(ExpiryFilter { now: moment }),
             Box::new(LaterItemsFilter { lists, timeline: self.timeline, moment }),
-            Box::new(ExcludedRowsFilter { reason: "seen", rows: seen }),
+            Box::new(ExcludedItemsFilter { reason: "seen", indices: seen }),
         ];
 
         let plan = RankingPlan::new(evidence, vec![seeds.into()]);
 
         let sources = plan.build_blend_sources(&Blends::default(), Arc::clone(popular));
-        let describe = |row| PartScores {
+        let describe = |index| PartScores {
             currency: if plan.occasion() == Occasion::NoSeeds {
                 1.0
             } else {
-                evidence.currency(row, plan.trend_share)
+                evidence.currency(index, plan.trend_share)
             },
             ..PartScores::default()
         };
@@ -203,16 +204,16 @@ fn build_seeds(
     lists: ReleasedLists<'_>,
     catalog: &CatalogView<'_>,
 ) -> SeedItems {
-    let last_rows = |count: usize| {
+    let last_items = |count: usize| {
         let last = before.items.iter().skip(before.items.len().saturating_sub(count));
-        last.filter_map(|item| lists.number_to_row(*item)).collect::<Vec<_>>()
+        last.filter_map(|item| lists.number_to_index(*item)).collect::<Vec<_>>()
     };
     match occasion {
         Occasion::NoSeeds => SeedItems::from_viewed_items(None),
         Occasion::InView | Occasion::Together | Occasion::Cart => {
-            SeedItems::from_viewed_items(last_rows(1))
+            SeedItems::from_viewed_items(last_items(1))
         }
-        Occasion::Session => SeedItems::from_session(&last_rows(SESSION_ITEMS)),
+        Occasion::Session => SeedItems::from_session(&last_items(SESSION_ITEMS)),
         Occasion::Profile | Occasion::Again | Occasion::NextOrder => {
             let to_interaction = |(item, at): (u32, UnixMillis)| {
                 let item = lists.number_to_id(item)?.clone();

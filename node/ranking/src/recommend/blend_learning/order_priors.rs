@@ -31,11 +31,11 @@ pub fn choose_order_priors(
 
 /// Returns how far an item's best partner in orders resembles it, 0 to 1.
 fn measure_likeness(served: &ServedLists, catalog: &ItemCatalog) -> f32 {
-    let find_row =
-        |item: u32| catalog.view().find_row(served.numbering.item_ids().get(item as usize)?);
+    let find_index =
+        |item: u32| catalog.view().find_index(served.numbering.item_ids().get(item as usize)?);
     let find_pair = |item| {
         let (partner, _) = served.lists.baskets.neighbors_of(item).first()?;
-        find_row(item).zip(find_row(*partner))
+        find_index(item).zip(find_index(*partner))
     };
     let pairs: Vec<_> = (0..served.numbering.len() as u32).filter_map(find_pair).collect();
     let sample = pairs.iter().step_by(pairs.len() / SAMPLED_ITEMS_MAX + 1);
@@ -44,8 +44,8 @@ fn measure_likeness(served: &ServedLists, catalog: &ItemCatalog) -> f32 {
         // Writers wait for a view, so each item has its own.
         let catalog = catalog.view();
         let nearest =
-            catalog.texts().score_history([(*item, 1.0)], ALIKE_ITEMS, |row| row != *item);
-        nearest.top_items().iter().any(|(row, _)| row == partner)
+            catalog.texts().score_history([(*item, 1.0)], ALIKE_ITEMS, |index| index != *item);
+        nearest.top_items().iter().any(|(index, _)| index == partner)
     });
     let share = alike.count() as f32 / (sample_size + PRIOR_ITEMS);
     ((share - CHANCE_SHARE) / (FULL_SHARE - CHANCE_SHARE)).clamp(0.0, 1.0)

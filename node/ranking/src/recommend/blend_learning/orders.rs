@@ -5,8 +5,8 @@ use std::sync::Arc;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::{CountFloors, Signal};
 use bailiwick_core::ranking::{
-    Blend, BlendPart, BlendTrial, Blends, CandidateFilter, ExcludedRowsFilter, Occasion,
-    PartScores, RowId,
+    Blend, BlendPart, BlendTrial, Blends, CandidateFilter, ExcludedItemsFilter, ItemIndex,
+    Occasion, PartScores,
 };
 use bailiwick_proto::validate::RowKind;
 
@@ -16,7 +16,7 @@ use crate::models::ServedLists;
 use crate::recommend::evidence::Evidence;
 use crate::recommend::plan::RankingPlan;
 use crate::recommend::seeds::SeedItems;
-use crate::recommend::{PastInteraction, items_to_rows};
+use crate::recommend::{PastInteraction, ids_to_indices};
 
 /// The lines of one order that each give a case of `together` and of `cart`.
 const CASES_PER_ORDER: usize = 2;
@@ -72,11 +72,13 @@ impl OrderLesson {
             // Writers wait for a view, so each order has its own.
             let catalog = catalog.view();
             let evidence = Evidence::from_lists(&catalog, &lists, None, self.floors);
-            let rows: Vec<_> =
-                order.items.iter().filter_map(|item| lists.number_to_row(*item)).collect();
+            let indices: Vec<_> =
+                order.items.iter().filter_map(|item| lists.number_to_index(*item)).collect();
             match occasion {
-                Occasion::Together | Occasion::Cart => trial.ask_for_rest(&evidence, order, &rows),
-                _ => trial.ask_for_whole(&evidence, order, &rows),
+                Occasion::Together | Occasion::Cart => {
+                    trial.ask_for_rest(&evidence, order, &indices)
+                }
+                _ => trial.ask_for_whole(&evidence, order, &indices),
             }
         }
         // Texts gain only if variety falls too, and the search moves one number at a time.
@@ -94,14 +96,19 @@ struct OrderTrial {
 
 impl OrderTrial {
     /// Gives a part of an order, and asks for the rest.
-    fn ask_for_rest(&mut self, evidence: &Evidence<'_>, order: &HeldBackOrder, rows: &[RowId]) {
-        for &line in rows.iter().take(CASES_PER_ORDER) {
-            let others: Vec<_> = rows.iter().copied().filter(|row| *row != line).collect();
+    fn ask_for_rest(
+        &mut self,
+        evidence: &Evidence<'_>,
+        order: &HeldBackOrder,
+        indices: &[ItemIndex],
+    ) {
+        for &line in indices.iter().take(CASES_PER_ORDER) {
+            let others: Vec<_> = indices.iter().copied().filter(|index| *index != line).collect();
             let (kind, given, taken) = match self.occasion {
                 Occasion::Cart => (RowKind::Cart, others, vec![line]),
                 _ => (RowKind::Together, vec![line], others),
             };
-            if rows.len() < 2 || given.len() > CART_ITEMS_MAX {
+            if indices.len() < 2 || given.len() > CART_ITEMS_MAX {
                 return;
             }
             let seeds = SeedItems::from_viewed_items(given.iter().copied());
@@ -111,7 +118,12 @@ impl OrderTrial {
     }
 
     /// Gives the customer's history, and asks for the order.
-    fn ask_for_whole(&mut self, evidence: &Evidence<'_>, order: &HeldBackOrder, rows: &[RowId]) {
+    fn ask_for_whole(
+        &mut self,
+        evidence: &Evidence<'_>,
+        order: &HeldBackOrder,
+        indices: &[ItemIndex],
+    ) {
         let history = &order.history;
         if history.is_empty() {
             return;
@@ -121,14 +133,14 @@ impl OrderTrial {
         let kind = if self.occasion == Occasion::Again { RowKind::Again } else { RowKind::ForYou };
         let plan = RankingPlan::new(evidence, vec![seeds.into()]).for_row(kind);
         if self.occasion == Occasion::Profile {
-            let seen = items_to_rows(evidence.catalog, history.iter().map(|own| &own.item));
-            self.add_case(&plan, seen, rows);
+            let seen = ids_to_indices(evidence.catalog, history.iter().map(|own| &own.item));
+            self.add_case(&plan, seen, indices);
         } else {
-            self.add_case(&plan.with_purchases(history, order.at, |_| true), Vec::new(), rows);
+            self.add_case(&plan.with_purchases(history, order.at, |_| true), Vec::new(), indices);
         }
     }
 
-    fn add_case(&mut self, plan: &RankingPlan<'_>, hidden: Vec<RowId>, taken: &[RowId]) {
+    fn add_case(&mut self, plan: &RankingPlan<'_>, hidden: Vec<ItemIndex>, taken: &[ItemIndex]) {
         let is_asked = |part| match self.occasion {
             Occasion::Again => part == BlendPart::Repeats,
             _ => !INFORMED_PARTS.contains(&part),
@@ -136,11 +148,13 @@ impl OrderTrial {
         let weights = BlendPart::ALL.map(|part| f32::from(is_asked(part)));
         let asked = Blends([Blend { weights, ..Blend::prior(self.occasion) }; _]);
         let sources = plan.build_blend_sources(&asked, Arc::default());
-        let filters: [Box<dyn CandidateFilter>; 1] =
-            [Box::new(ExcludedRowsFilter { reason: "seen", rows: hidden.into_iter().collect() })];
-        let describe = |row| PartScores {
+        let filters: [Box<dyn CandidateFilter>; 1] = [Box::new(ExcludedItemsFilter {
+            reason: "seen",
+            indices: hidden.into_iter().collect(),
+        })];
+        let describe = |index| PartScores {
             currency: 1.0,
-            scales: plan.find_scales(row),
+            scales: plan.find_scales(index),
             ..PartScores::default()
         };
         TrialQuestion { sources: &sources, filters: &filters, taken }.add_to(

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use bailiwick_core::policy::{Signal, SignalSet};
-use bailiwick_core::ranking::{Blend, CandidateSource, RowFilter, RowId, SourceScore};
+use bailiwick_core::ranking::{Blend, CandidateSource, ItemFilter, ItemIndex, SourceScore};
 use bailiwick_proto::validate::EventKind;
 
 use super::CandidateResult;
@@ -18,7 +18,7 @@ use crate::recommend::{PastInteraction, RecommendationInput};
 const HALVING_PLACES: f32 = 10.0;
 
 /// The items of the history and of the session, best first.
-pub(in crate::recommend) struct AgainSource(Vec<(RowId, SourceScore)>);
+pub(in crate::recommend) struct AgainSource(Vec<(ItemIndex, SourceScore)>);
 
 /// The cause for which an item is wanted again.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -59,7 +59,7 @@ impl AgainCause {
 }
 
 struct OwnItem {
-    row: RowId,
+    index: ItemIndex,
     cause: AgainCause,
     signal: Signal,
     weight: f32,
@@ -82,30 +82,30 @@ impl AgainSource {
                 Some((&own.item, AgainCause::from_interaction(own)?, Signal::Behavior))
             }));
         }
-        let weigh = |row, cause| match cause {
+        let weigh = |index, cause| match cause {
             AgainCause::Viewed | AgainCause::Unfinished | AgainCause::NextEpisode => {
                 f32::NEG_INFINITY
             }
             AgainCause::BoughtOnce | AgainCause::BoughtOften => {
-                plan.purchases.score(row) * blend.scale_factor(plan.find_scales(row))
+                plan.purchases.score(index) * blend.scale_factor(plan.find_scales(index))
             }
             AgainCause::LeftInCart => f32::INFINITY,
         };
         let mut found: Vec<_> = found
             .into_iter()
             .filter_map(|(item, cause, signal)| {
-                let row = catalog.find_row(item)?;
-                Some(OwnItem { row, cause, signal, weight: weigh(row, cause) })
+                let index = catalog.find_index(item)?;
+                Some(OwnItem { index, cause, signal, weight: weigh(index, cause) })
             })
             .collect();
         found.sort_by(|a, b| b.weight.total_cmp(&a.weight));
-        found.retain(|own| request.can_use_row(catalog, own.row));
+        found.retain(|own| request.can_use_item(catalog, own.index));
         Self::from_items(found)
     }
 
     pub(in crate::recommend) fn from_playback(playback: &Playback<'_>) -> Self {
         Self::from_items(playback.due.iter().map(|due| OwnItem {
-            row: due.row,
+            index: due.index,
             cause: if due.is_begun { AgainCause::Unfinished } else { AgainCause::NextEpisode },
             signal: due.signal,
             weight: 0.0,
@@ -115,15 +115,15 @@ impl AgainSource {
     fn from_items(best_first: impl IntoIterator<Item = OwnItem>) -> Self {
         let mut seen = BTreeSet::new();
         let mut scored = Vec::new();
-        for OwnItem { row, cause, signal, .. } in best_first {
-            if seen.insert(row) {
+        for OwnItem { index, cause, signal, .. } in best_first {
+            if seen.insert(index) {
                 let score = SourceScore {
                     source: cause.source_name(),
                     signal: Some(signal),
                     score: HALVING_PLACES / (HALVING_PLACES + scored.len() as f32),
                     explanation_item: None,
                 };
-                scored.push((row, score));
+                scored.push((index, score));
             }
         }
         Self(scored)
@@ -140,7 +140,7 @@ impl CandidateSource for AgainSource {
         SignalSet::default()
     }
 
-    fn find_candidates(&self, wanted: usize, filter: &RowFilter<'_>) -> CandidateResult {
-        Ok(self.0.iter().filter(|(row, _)| filter.allows(*row)).take(wanted).cloned().collect())
+    fn find_candidates(&self, wanted: usize, filter: &ItemFilter<'_>) -> CandidateResult {
+        Ok(self.0.iter().filter(|(index, _)| filter.allows(*index)).take(wanted).cloned().collect())
     }
 }

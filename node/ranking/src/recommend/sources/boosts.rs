@@ -2,11 +2,11 @@
 
 use bailiwick_core::policy::SignalSet;
 use bailiwick_core::ranking::{
-    CandidateFilter as _, CandidateSource, ItemLookup as _, RowFilter, RowId, SourceScore,
+    CandidateFilter as _, CandidateSource, ItemFilter, ItemIndex, ItemLookup as _, SourceScore,
 };
 use bailiwick_proto::validate::RowBoost;
 
-use super::{CandidateResult, newest_passing, score_rows, to_source_score};
+use super::{CandidateResult, newest_passing, score_items, to_source_score};
 use crate::catalog::CatalogView;
 use crate::recommend::source_table;
 
@@ -31,32 +31,34 @@ impl CandidateSource for BoostSource<'_> {
         SignalSet::default()
     }
 
-    fn find_candidates(&self, wanted: usize, filter: &RowFilter<'_>) -> CandidateResult {
-        let mut rows = Vec::new();
+    fn find_candidates(&self, wanted: usize, filter: &ItemFilter<'_>) -> CandidateResult {
+        let mut indices = Vec::new();
         for boost in self.boosts {
             match &boost.item {
-                Some(item) => rows.extend(filter.select(self.catalog.find_row(item).into_iter())),
+                Some(item) => {
+                    indices.extend(filter.select(self.catalog.find_index(item).into_iter()))
+                }
                 None => {
                     let boosted = self.catalog.find_passing(boost.filter.clone());
-                    rows.extend(
+                    indices.extend(
                         filter.select(newest_passing(self.catalog, Some(&boosted))).take(wanted),
                     );
                 }
             }
         }
-        rows.sort_unstable();
-        rows.dedup();
-        let mut found = score_rows(self, rows.into_iter())?;
+        indices.sort_unstable();
+        indices.dedup();
+        let mut found = score_items(self, indices.into_iter())?;
         found.sort_by(|a, b| b.1.score.total_cmp(&a.1.score));
         found.truncate(wanted);
         Ok(found)
     }
 
-    fn score(&self, row: RowId) -> Option<SourceScore> {
-        let item = self.catalog.metadata(row)?;
+    fn score(&self, index: ItemIndex) -> Option<SourceScore> {
+        let item = self.catalog.metadata(index)?;
         let own = self.boosts.iter().filter(|boost| {
-            boost.item.as_ref().is_none_or(|id| self.catalog.find_row(id) == Some(row))
-                && boost.filter.is_allowed(row, item)
+            boost.item.as_ref().is_none_or(|id| self.catalog.find_index(id) == Some(index))
+                && boost.filter.is_allowed(index, item)
         });
         let weight: f32 = own.map(|boost| boost.weight).sum();
         to_source_score(source_table::BOOST, None, weight / Self::sum_weights(self.boosts))

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use bailiwick_core::ranking::RowId;
+use bailiwick_core::ranking::ItemIndex;
 use bailiwick_learning::RoughCounts;
 
 use crate::recommend::evidence::Evidence;
@@ -36,7 +36,7 @@ impl<'a> CountedComplements<'a> {
         let rough = evidence.rough_counts()?;
         let mut shares = BTreeMap::<u32, f32>::new();
         let mut second_needs = BTreeMap::new();
-        for kind in seeds.items.iter().filter_map(|seed| evidence.kind_of(seed.row)) {
+        for kind in seeds.items.iter().filter_map(|seed| evidence.kind_of(seed.index)) {
             let complements = rough.complements_of(kind);
             let Some((_, most)) = complements.first() else { continue };
             let need = (share_with_itself(evidence, kind) / SECOND_ITEM_SHARE).powi(2);
@@ -54,8 +54,8 @@ impl<'a> CountedComplements<'a> {
     }
 
     /// Returns the need for an item's kind, 0 to 1. A second novel goes with a first, but a second tent does not.
-    pub(super) fn find_need(&self, row: RowId) -> f32 {
-        let Some(kind) = self.evidence.kind_of(row) else { return 1.0 };
+    pub(super) fn find_need(&self, index: ItemIndex) -> f32 {
+        let Some(kind) = self.evidence.kind_of(index) else { return 1.0 };
         match self.second_needs.get(&kind) {
             Some(need) => *need,
             None if self.shares.contains_key(&kind) => 1.0,
@@ -63,24 +63,28 @@ impl<'a> CountedComplements<'a> {
         }
     }
 
-    pub(super) fn score(&self, row: RowId) -> Option<f32> {
-        let item = self.evidence.lists?.row_to_number(row)?;
+    pub(super) fn score(&self, index: ItemIndex) -> Option<f32> {
+        let item = self.evidence.lists?.index_to_number(index)?;
         let share = self.shares.get(&self.rough.kind_of(item)?)?;
         let users = self.rough.count_users(item) as f32;
         Some(share * (1.0 - SALES_SHARE * HALF_SALES_USERS / (users + HALF_SALES_USERS)))
     }
 
-    /// Returns about `wanted` rows that `shown` accepts: the best sellers of each kind, by its share.
-    pub(super) fn top_rows(&self, wanted: usize, shown: impl Fn(RowId) -> bool) -> Vec<RowId> {
+    /// Returns about `wanted` items that `shown` accepts: the best sellers of each kind, by its share.
+    pub(super) fn top_items(
+        &self,
+        wanted: usize,
+        shown: impl Fn(ItemIndex) -> bool,
+    ) -> Vec<ItemIndex> {
         let total = self.shares.values().sum::<f32>();
-        let mut rows = Vec::new();
+        let mut indices = Vec::new();
         for (kind, share) in &self.shares {
             let items = self.rough.items_of(*kind).iter();
-            let own = items.filter_map(|item| self.evidence.lists?.number_to_row(*item));
+            let own = items.filter_map(|item| self.evidence.lists?.number_to_index(*item));
             let count = ((wanted as f32 * share / total) as usize).max(1);
-            rows.extend(own.filter(|row| shown(*row)).take(count));
+            indices.extend(own.filter(|index| shown(*index)).take(count));
         }
-        rows
+        indices
     }
 }
 

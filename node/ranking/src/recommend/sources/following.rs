@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use bailiwick_core::policy::{Signal, SignalSet};
 use bailiwick_core::ranking::{
-    CandidateFilter, CandidateSource, ItemLookup as _, RowFilter, RowId, ScoredItem, SourceError,
-    SourceScore,
+    CandidateFilter, CandidateSource, ItemFilter, ItemIndex, ItemLookup as _, ScoredItem,
+    SourceError, SourceScore,
 };
 
 use crate::catalog::CatalogView;
@@ -14,37 +14,39 @@ use crate::recommend::source_table;
 
 /// The newest items of followed creators, as many as fit into the slate.
 pub(in crate::recommend) struct FollowedSource {
-    rows: Vec<RowId>,
+    indices: Vec<ItemIndex>,
 }
 
 impl FollowedSource {
     /// Returns the source, if it has an item. A follow names an item and means its creator, or the item if it has none.
     pub(in crate::recommend) fn from_follows(
         catalog: &CatalogView<'_>,
-        follows: &[RowId],
+        follows: &[ItemIndex],
         filters: &[Box<dyn CandidateFilter>],
         limit: usize,
     ) -> Option<Self> {
-        let passes = |row| {
+        let passes = |index| {
             catalog
-                .metadata(row)
-                .is_some_and(|item| filters.iter().all(|filter| filter.is_allowed(row, item)))
+                .metadata(index)
+                .is_some_and(|item| filters.iter().all(|filter| filter.is_allowed(index, item)))
         };
-        let filter = RowFilter::new(&passes);
-        let creators: BTreeSet<_> =
-            follows.iter().filter_map(|row| catalog.metadata(*row)?.creator.as_deref()).collect();
-        let mut rows: Vec<_> = filter.select(follows.iter().copied()).collect();
+        let filter = ItemFilter::new(&passes);
+        let creators: BTreeSet<_> = follows
+            .iter()
+            .filter_map(|index| catalog.metadata(*index)?.creator.as_deref())
+            .collect();
+        let mut indices: Vec<_> = filter.select(follows.iter().copied()).collect();
         for creator in creators {
-            rows.extend(filter.select(catalog.rows_of_creator(creator)).take(limit));
+            indices.extend(filter.select(catalog.items_of_creator(creator)).take(limit));
         }
-        rows.sort_by_cached_key(|row| {
+        indices.sort_by_cached_key(|index| {
             catalog
-                .metadata(*row)
+                .metadata(*index)
                 .map(|item| (Reverse(item.published.unwrap_or_default()), item.id.stable_hash()))
         });
-        rows.dedup();
-        rows.truncate(limit);
-        (!rows.is_empty()).then_some(Self { rows })
+        indices.dedup();
+        indices.truncate(limit);
+        (!indices.is_empty()).then_some(Self { indices })
     }
 
     /// Lets nothing but their dates order the followed items of a slate.
@@ -76,15 +78,15 @@ impl CandidateSource for FollowedSource {
     fn find_candidates(
         &self,
         wanted: usize,
-        filter: &RowFilter<'_>,
-    ) -> Result<Vec<(RowId, SourceScore)>, SourceError> {
+        filter: &ItemFilter<'_>,
+    ) -> Result<Vec<(ItemIndex, SourceScore)>, SourceError> {
         let score = |place| SourceScore {
             source: source_table::FOLLOWED,
             signal: Some(Signal::Follows),
             score: 0.5 + 0.5 / f32::from(place),
             explanation_item: None,
         };
-        let scored = self.rows.iter().copied().zip((1..u16::MAX).map(score));
-        Ok(scored.filter(|(row, _)| filter.allows(*row)).take(wanted).collect())
+        let scored = self.indices.iter().copied().zip((1..u16::MAX).map(score));
+        Ok(scored.filter(|(index, _)| filter.allows(*index)).take(wanted).collect())
     }
 }

@@ -6,7 +6,7 @@ use std::cell::Cell;
 use std::collections::BTreeSet;
 
 use bailiwick_core::policy::SignalSet;
-use bailiwick_core::ranking::{CandidateSource, RowFilter, RowId, SourceScore};
+use bailiwick_core::ranking::{CandidateSource, ItemFilter, ItemIndex, SourceScore};
 
 use super::CandidateResult;
 use crate::catalog::CatalogView;
@@ -42,8 +42,8 @@ struct LanguageSource<'a> {
 }
 
 impl LanguageSource<'_> {
-    fn weigh_row(&self, row: RowId) -> f32 {
-        self.preference.weigh_row(self.catalog, row)
+    fn weigh_item(&self, index: ItemIndex) -> f32 {
+        self.preference.weigh_item(self.catalog, index)
     }
 
     /// Returns how many candidates must be preferred ones. A mere guess is not worth a second search for the last few.
@@ -65,44 +65,48 @@ impl CandidateSource for LanguageSource<'_> {
         self.inner.required_signals()
     }
 
-    fn searches_all_rows(&self) -> bool {
-        self.inner.searches_all_rows()
+    fn searches_all_items(&self) -> bool {
+        self.inner.searches_all_items()
     }
 
     fn only_reorders(&self) -> bool {
         self.inner.only_reorders()
     }
 
-    fn find_candidates(&self, wanted: usize, filter: &RowFilter<'_>) -> CandidateResult {
+    fn find_candidates(&self, wanted: usize, filter: &ItemFilter<'_>) -> CandidateResult {
         let mut found = self.inner.find_candidates(wanted, filter)?;
-        let is_complete = filter.passing_rows().is_some() && found.len() < wanted;
+        let is_complete = filter.passing_items().is_some() && found.len() < wanted;
         for weight_min in SEARCH_WEIGHTS {
-            let is_preferred = |row: RowId| self.weigh_row(row) > weight_min;
-            let preferred = found.iter().filter(|(row, _)| is_preferred(*row)).count();
+            let is_preferred = |index: ItemIndex| self.weigh_item(index) > weight_min;
+            let preferred = found.iter().filter(|(index, _)| is_preferred(*index)).count();
             if is_complete || preferred >= self.count_enough(found.len().min(wanted)) {
                 continue;
             }
-            let is_allowed = |row: RowId| is_preferred(row) && filter.allows(row);
-            let further = self.inner.find_candidates(wanted, &RowFilter::new(&is_allowed))?;
+            let is_allowed = |index: ItemIndex| is_preferred(index) && filter.allows(index);
+            let further = self.inner.find_candidates(wanted, &ItemFilter::new(&is_allowed))?;
             let mut seen = BTreeSet::new();
-            found = further.into_iter().chain(found).filter(|(row, _)| seen.insert(*row)).collect();
+            found =
+                further.into_iter().chain(found).filter(|(index, _)| seen.insert(*index)).collect();
             self.skipped_weight.set(weight_min);
-            if found.iter().all(|(row, _)| !is_preferred(*row) || self.weigh_row(*row) >= 1.0) {
+            if found
+                .iter()
+                .all(|(index, _)| !is_preferred(*index) || self.weigh_item(*index) >= 1.0)
+            {
                 break;
             }
         }
 
-        for (row, score) in &mut found {
-            score.score *= self.weigh_row(*row);
+        for (index, score) in &mut found {
+            score.score *= self.weigh_item(*index);
         }
         found.sort_by(|a, b| b.1.score.total_cmp(&a.1.score));
         found.truncate(wanted);
         Ok(found)
     }
 
-    fn score(&self, row: RowId) -> Option<SourceScore> {
-        let own = self.inner.score(row)?;
-        Some(SourceScore { score: own.score * self.weigh_row(row), ..own })
+    fn score(&self, index: ItemIndex) -> Option<SourceScore> {
+        let own = self.inner.score(index)?;
+        Some(SourceScore { score: own.score * self.weigh_item(index), ..own })
     }
 
     /// The search may have dropped the best item in another language.
@@ -110,7 +114,7 @@ impl CandidateSource for LanguageSource<'_> {
         Some(self.inner.score_bound()?.max(self.skipped_weight.get()))
     }
 
-    fn explanation_item(&self, row: RowId) -> Option<RowId> {
-        self.inner.explanation_item(row)
+    fn explanation_item(&self, index: ItemIndex) -> Option<ItemIndex> {
+        self.inner.explanation_item(index)
     }
 }

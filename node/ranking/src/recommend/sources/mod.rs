@@ -30,21 +30,21 @@ use std::sync::Arc;
 
 use bailiwick_core::policy::{Signal, SignalSet};
 use bailiwick_core::ranking::{
-    CandidateSource, ItemLookup, RowFilter, RowId, RowSet, SourceError, SourceScore,
+    CandidateSource, ItemFilter, ItemIndex, ItemLookup, ItemSet, SourceError, SourceScore,
 };
 
 use super::history::InterestProfile;
-use super::popular::PopularRows;
+use super::popular::PopularityScores;
 use super::source_table;
-use crate::catalog::{CatalogView, PassingRows, is_of_unknown_age};
+use crate::catalog::{CatalogView, PassingItems, is_of_unknown_age};
 
 /// The number of popular items, and that of newest ones, among which declared interests are looked for.
 const INTEREST_ITEMS_MAX: usize = 10_000;
 
-/// The time to sort one row by its date, in steps of a walk through all rows in that order.
+/// The time to sort one item by its date, in steps of a walk through all items in that order.
 const SORT_COST: usize = 10;
 
-type CandidateResult = Result<Vec<(RowId, SourceScore)>, SourceError>;
+type CandidateResult = Result<Vec<(ItemIndex, SourceScore)>, SourceError>;
 
 fn signal_set(signals: &[Signal]) -> SignalSet {
     signals.iter().copied().collect()
@@ -58,71 +58,77 @@ fn to_source_score(
     (score > 0.0).then_some(SourceScore { source, signal, score, explanation_item: None })
 }
 
-/// Returns the rows to which a source gives a score, each with it.
-fn score_rows(source: &dyn CandidateSource, rows: impl Iterator<Item = RowId>) -> CandidateResult {
-    Ok(rows.filter_map(|row| Some((row, source.score(row)?))).collect())
+/// Returns the items to which a source gives a score, each with it.
+fn score_items(
+    source: &dyn CandidateSource,
+    indices: impl Iterator<Item = ItemIndex>,
+) -> CandidateResult {
+    Ok(indices.filter_map(|index| Some((index, source.score(index)?))).collect())
 }
 
-/// Scores rows by their rank: 1, 1/2, 1/3 ...
+/// Scores items by their rank: 1, 1/2, 1/3 ...
 fn score_by_rank(
     name: &'static str,
     signal: Option<Signal>,
-    rows: impl Iterator<Item = RowId>,
+    indices: impl Iterator<Item = ItemIndex>,
     wanted: usize,
-) -> Vec<(RowId, SourceScore)> {
-    let scored = rows.take(wanted).zip(1_u16..);
+) -> Vec<(ItemIndex, SourceScore)> {
+    let scored = indices.take(wanted).zip(1_u16..);
     let source_score = |place: u16| SourceScore {
         source: name,
         signal,
         score: 1.0 / f32::from(place),
         explanation_item: None,
     };
-    scored.map(|(row, place)| (row, source_score(place))).collect()
+    scored.map(|(index, place)| (index, source_score(place))).collect()
 }
 
-/// Returns the rows of a category, or those of them that are known to pass the filter.
-fn rows_in_category<'a>(
+/// Returns the items of a category, or those of them that are known to pass the filter.
+fn items_in_category<'a>(
     catalog: &'a CatalogView<'a>,
     category: &'a str,
-    filter: &RowFilter<'a>,
-) -> Box<dyn Iterator<Item = RowId> + 'a> {
-    match filter.passing_rows() {
-        Some(rows) => {
-            let inside = rows.iter().copied().filter(|row| is_in_category(catalog, *row, category));
-            let mut rows: Vec<_> = inside.collect();
-            catalog.sort_newest_first(&mut rows);
-            Box::new(rows.into_iter())
+    filter: &ItemFilter<'a>,
+) -> Box<dyn Iterator<Item = ItemIndex> + 'a> {
+    match filter.passing_items() {
+        Some(indices) => {
+            let inside =
+                indices.iter().copied().filter(|index| is_in_category(catalog, *index, category));
+            let mut indices: Vec<_> = inside.collect();
+            catalog.sort_newest_first(&mut indices);
+            Box::new(indices.into_iter())
         }
-        None => Box::new(catalog.rows_in_category(category)),
+        None => Box::new(catalog.items_in_category(category)),
     }
 }
 
-fn is_in_category(catalog: &CatalogView<'_>, row: RowId, category: &str) -> bool {
-    catalog.metadata(row).is_some_and(|item| item.list_categories().iter().any(|c| c == category))
+fn is_in_category(catalog: &CatalogView<'_>, index: ItemIndex, category: &str) -> bool {
+    catalog.metadata(index).is_some_and(|item| item.list_categories().iter().any(|c| c == category))
 }
 
 /// The released popularity of the domain. A count of fewer than `k_min` users is rounded.
 pub(super) struct PopularSource<'a> {
     catalog: &'a CatalogView<'a>,
-    popular: Arc<PopularRows>,
-    passing: Option<&'a PassingRows>,
-    /// The score of the best row that passes. So a small site's best seller counts as much as a large one's.
+    popular: Arc<PopularityScores>,
+    passing: Option<&'a PassingItems>,
+    /// The score of the best item that passes. So a small site's best seller counts as much as a large one's.
     unit: f32,
 }
 
 impl<'a> PopularSource<'a> {
     pub(super) fn new(
         catalog: &'a CatalogView<'a>,
-        popular: Arc<PopularRows>,
-        passing: Option<&'a PassingRows>,
+        popular: Arc<PopularityScores>,
+        passing: Option<&'a PassingItems>,
     ) -> Self {
         let source = Self { catalog, popular, passing, unit: 1.0 };
-        let best = source.list_rows().next().and_then(|row| source.popular.score(catalog, row));
+        let best =
+            source.list_indices().next().and_then(|index| source.popular.score(catalog, index));
         Self { unit: best.map_or(1.0, |score| score.max(f32::MIN_POSITIVE)), ..source }
     }
 
-    fn list_rows(&self) -> impl Iterator<Item = RowId> {
-        self.popular.list_rows(self.catalog, |row| self.passing.is_none_or(|it| it.contains(row)))
+    fn list_indices(&self) -> impl Iterator<Item = ItemIndex> {
+        self.popular
+            .list_indices(self.catalog, |index| self.passing.is_none_or(|it| it.contains(index)))
     }
 }
 
@@ -135,12 +141,12 @@ impl CandidateSource for PopularSource<'_> {
         signal_set(&[Signal::Aggregate])
     }
 
-    fn find_candidates(&self, wanted: usize, filter: &RowFilter<'_>) -> CandidateResult {
-        score_rows(self, filter.select(self.list_rows()).take(wanted))
+    fn find_candidates(&self, wanted: usize, filter: &ItemFilter<'_>) -> CandidateResult {
+        score_items(self, filter.select(self.list_indices()).take(wanted))
     }
 
-    fn score(&self, row: RowId) -> Option<SourceScore> {
-        let score = self.popular.score(self.catalog, row)? / self.unit;
+    fn score(&self, index: ItemIndex) -> Option<SourceScore> {
+        let score = self.popular.score(self.catalog, index)? / self.unit;
         to_source_score(source_table::POPULAR, Some(Signal::Aggregate), score.min(1.0))
     }
 }
@@ -149,7 +155,7 @@ impl CandidateSource for PopularSource<'_> {
 pub(super) struct CategorySource<'a> {
     pub(super) catalog: &'a CatalogView<'a>,
     pub(super) category: &'a str,
-    pub(super) popular: Arc<PopularRows>,
+    pub(super) popular: Arc<PopularityScores>,
 }
 
 impl CandidateSource for CategorySource<'_> {
@@ -161,17 +167,22 @@ impl CandidateSource for CategorySource<'_> {
         signal_set(&[Signal::Context, Signal::Aggregate])
     }
 
-    fn find_candidates(&self, wanted: usize, filter: &RowFilter<'_>) -> CandidateResult {
-        let popular = self.popular.rows_in_category(self.catalog, self.category);
-        let mut rows: Vec<_> = filter.select(popular.iter().copied()).take(wanted).collect();
-        if rows.len() < wanted {
-            let listed: BTreeSet<RowId> = rows.iter().copied().collect();
-            let others = rows_in_category(self.catalog, self.category, filter);
-            let others = others.filter(|row| !listed.contains(row));
-            let others = self.popular.sort_further_rows(self.catalog, others);
-            rows.extend(filter.select(others).take(wanted - listed.len()));
+    fn find_candidates(&self, wanted: usize, filter: &ItemFilter<'_>) -> CandidateResult {
+        let popular = self.popular.items_in_category(self.catalog, self.category);
+        let mut indices: Vec<_> = filter.select(popular.iter().copied()).take(wanted).collect();
+        if indices.len() < wanted {
+            let listed: BTreeSet<ItemIndex> = indices.iter().copied().collect();
+            let others = items_in_category(self.catalog, self.category, filter);
+            let others = others.filter(|index| !listed.contains(index));
+            let others = self.popular.sort_further_items(self.catalog, others);
+            indices.extend(filter.select(others).take(wanted - listed.len()));
         }
-        Ok(score_by_rank(source_table::CATEGORY, Some(Signal::Context), rows.into_iter(), wanted))
+        Ok(score_by_rank(
+            source_table::CATEGORY,
+            Some(Signal::Context),
+            indices.into_iter(),
+            wanted,
+        ))
     }
 }
 
@@ -182,7 +193,7 @@ pub(super) struct InterestSource<'a> {
     pub(super) interests: &'a InterestProfile,
     /// Whether an item in view chooses the slate.
     pub(super) only_reorders: bool,
-    pub(super) popular: Arc<PopularRows>,
+    pub(super) popular: Arc<PopularityScores>,
 }
 
 impl InterestSource<'_> {
@@ -195,8 +206,8 @@ impl InterestSource<'_> {
         }
     }
 
-    fn is_match(&self, row: RowId) -> bool {
-        let Some(item) = self.catalog.metadata(row) else { return false };
+    fn is_match(&self, index: ItemIndex) -> bool {
+        let Some(item) = self.catalog.metadata(index) else { return false };
         let one = |list: &[String], value: &Option<String>| {
             value.as_ref().is_some_and(|value| list.contains(value))
         };
@@ -219,25 +230,30 @@ impl CandidateSource for InterestSource<'_> {
         self.only_reorders && !self.interests.is_empty()
     }
 
-    fn find_candidates(&self, wanted: usize, filter: &RowFilter<'_>) -> CandidateResult {
+    fn find_candidates(&self, wanted: usize, filter: &ItemFilter<'_>) -> CandidateResult {
         if self.interests.is_empty() {
             return Ok(Vec::new());
         }
-        let popular = self.popular.list_rows(self.catalog, |_| true).take(INTEREST_ITEMS_MAX);
-        let inside = |row: &RowId| self.is_match(*row) && filter.allows(*row);
-        let mut rows: Vec<RowId> = popular.filter(inside).take(wanted).collect();
-        if rows.len() < wanted {
-            let mut listed: BTreeSet<RowId> = rows.iter().copied().collect();
+        let popular = self.popular.list_indices(self.catalog, |_| true).take(INTEREST_ITEMS_MAX);
+        let inside = |index: &ItemIndex| self.is_match(*index) && filter.allows(*index);
+        let mut indices: Vec<ItemIndex> = popular.filter(inside).take(wanted).collect();
+        if indices.len() < wanted {
+            let mut listed: BTreeSet<ItemIndex> = indices.iter().copied().collect();
             let chosen = self.interests.categories.iter();
-            let others = chosen.flat_map(|name| rows_in_category(self.catalog, name, filter));
+            let others = chosen.flat_map(|name| items_in_category(self.catalog, name, filter));
             // The catalog has no index of creators and languages.
-            let newest = self.catalog.newest_rows().take(self.newest_items_max());
-            let newest = newest.filter(|row| self.is_match(*row));
+            let newest = self.catalog.newest_items().take(self.newest_items_max());
+            let newest = newest.filter(|index| self.is_match(*index));
             // An item of two chosen categories appears twice.
-            let fresh = filter.select(others.chain(newest)).filter(|row| listed.insert(*row));
-            rows.extend(fresh.take(wanted - rows.len()));
+            let fresh = filter.select(others.chain(newest)).filter(|index| listed.insert(*index));
+            indices.extend(fresh.take(wanted - indices.len()));
         }
-        Ok(score_by_rank(source_table::INTERESTS, Some(Signal::Explicit), rows.into_iter(), wanted))
+        Ok(score_by_rank(
+            source_table::INTERESTS,
+            Some(Signal::Explicit),
+            indices.into_iter(),
+            wanted,
+        ))
     }
 }
 
@@ -246,39 +262,39 @@ pub(super) struct EditorialSource<'a> {
     /// Whether the newest items follow. Otherwise the caller's order fills the slate.
     pub(super) fills: bool,
     pub(super) catalog: &'a CatalogView<'a>,
-    pub(super) passing: Option<&'a PassingRows>,
+    pub(super) passing: Option<&'a PassingItems>,
 }
 
-/// Returns the passing rows in the order of `all`. It walks through `all` for as long as `sort` would take, and sorts if
+/// Returns the passing items in the order of `all`. It walks through `all` for as long as `sort` would take, and sorts if
 /// the caller wants more.
 fn order_passing<'a>(
-    all: impl Iterator<Item = RowId> + 'a,
-    passing: Option<&'a PassingRows>,
-    sort: impl FnOnce(&mut [RowId]) + 'a,
-) -> Box<dyn Iterator<Item = RowId> + 'a> {
+    all: impl Iterator<Item = ItemIndex> + 'a,
+    passing: Option<&'a PassingItems>,
+    sort: impl FnOnce(&mut [ItemIndex]) + 'a,
+) -> Box<dyn Iterator<Item = ItemIndex> + 'a> {
     let Some(passing) = passing else { return Box::new(all) };
-    let walked = all.take(passing.count() * SORT_COST).filter(|row| passing.contains(*row));
+    let walked = all.take(passing.count() * SORT_COST).filter(|index| passing.contains(*index));
     let sorted = std::iter::once_with(|| {
-        let mut rows: Vec<_> = passing.iter().collect();
-        sort(&mut rows);
-        rows
+        let mut indices: Vec<_> = passing.iter().collect();
+        sort(&mut indices);
+        indices
     });
     let mut seen = BTreeSet::new();
-    Box::new(walked.chain(sorted.flatten()).filter(move |row| seen.insert(*row)))
+    Box::new(walked.chain(sorted.flatten()).filter(move |index| seen.insert(*index)))
 }
 
-/// Returns the passing rows, the latest publication first.
+/// Returns the passing items, the latest publication first.
 fn newest_passing<'a>(
     catalog: &'a CatalogView<'a>,
-    passing: Option<&'a PassingRows>,
-) -> impl Iterator<Item = RowId> + 'a {
-    order_passing(catalog.newest_rows(), passing, |rows| catalog.sort_newest_first(rows))
+    passing: Option<&'a PassingItems>,
+) -> impl Iterator<Item = ItemIndex> + 'a {
+    order_passing(catalog.newest_items(), passing, |indices| catalog.sort_newest_first(indices))
 }
 
 /// The whole catalog by its dates, for the row `new`.
 pub(super) struct LatestSource<'a> {
     pub(super) catalog: &'a CatalogView<'a>,
-    pub(super) passing: Option<&'a PassingRows>,
+    pub(super) passing: Option<&'a PassingItems>,
 }
 
 impl CandidateSource for LatestSource<'_> {
@@ -290,15 +306,20 @@ impl CandidateSource for LatestSource<'_> {
         SignalSet::default()
     }
 
-    fn find_candidates(&self, wanted: usize, filter: &RowFilter<'_>) -> CandidateResult {
-        let rows = order_passing(self.catalog.latest_rows(), self.passing, |rows| {
-            self.catalog.sort_latest_first(rows)
+    fn find_candidates(&self, wanted: usize, filter: &ItemFilter<'_>) -> CandidateResult {
+        let indices = order_passing(self.catalog.latest_items(), self.passing, |indices| {
+            self.catalog.sort_latest_first(indices)
         });
-        let mut found =
-            score_by_rank(source_table::LATEST, Some(Signal::Catalog), filter.select(rows), wanted);
+        let mut found = score_by_rank(
+            source_table::LATEST,
+            Some(Signal::Catalog),
+            filter.select(indices),
+            wanted,
+        );
         let filled_at = self.catalog.filled_at();
-        for (row, score) in &mut found {
-            if self.catalog.metadata(*row).is_some_and(|item| is_of_unknown_age(item, filled_at)) {
+        for (index, score) in &mut found {
+            if self.catalog.metadata(*index).is_some_and(|item| is_of_unknown_age(item, filled_at))
+            {
                 score.source = source_table::CATALOG;
             }
         }
@@ -315,19 +336,20 @@ impl CandidateSource for EditorialSource<'_> {
         SignalSet::default()
     }
 
-    fn searches_all_rows(&self) -> bool {
+    fn searches_all_items(&self) -> bool {
         self.fills
     }
 
-    fn find_candidates(&self, wanted: usize, filter: &RowFilter<'_>) -> CandidateResult {
-        let mut rows: Vec<_> = filter.select(self.catalog.editorial_rows()).take(wanted).collect();
-        let chosen_count = rows.len();
+    fn find_candidates(&self, wanted: usize, filter: &ItemFilter<'_>) -> CandidateResult {
+        let mut indices: Vec<_> =
+            filter.select(self.catalog.editorial_items()).take(wanted).collect();
+        let chosen_count = indices.len();
         let wanted = if self.fills { wanted } else { chosen_count };
-        let chosen = RowSet::from_iter(rows.iter().copied());
+        let chosen = ItemSet::from_iter(indices.iter().copied());
         let newest =
-            newest_passing(self.catalog, self.passing).filter(|row| !chosen.contains(*row));
-        rows.extend(filter.select(newest).take(wanted - chosen_count));
-        let mut found = score_by_rank(source_table::EDITORIAL, None, rows.into_iter(), wanted);
+            newest_passing(self.catalog, self.passing).filter(|index| !chosen.contains(*index));
+        indices.extend(filter.select(newest).take(wanted - chosen_count));
+        let mut found = score_by_rank(source_table::EDITORIAL, None, indices.into_iter(), wanted);
         for (_, score) in found.iter_mut().skip(chosen_count) {
             score.source = source_table::CATALOG;
         }

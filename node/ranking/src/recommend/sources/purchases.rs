@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::{Signal, SignalSet};
-use bailiwick_core::ranking::{CandidateSource, RowFilter, RowId, SourceScore};
+use bailiwick_core::ranking::{CandidateSource, ItemFilter, ItemIndex, SourceScore};
 use bailiwick_learning::fade_purchase;
 
-use super::{CandidateResult, score_rows, signal_set, to_source_score};
+use super::{CandidateResult, score_items, signal_set, to_source_score};
 use crate::recommend::evidence::Evidence;
 use crate::recommend::{PastInteraction, source_table};
 
@@ -21,7 +21,7 @@ const RATE_EXPONENT: f32 = 0.3;
 /// The items that a user has bought.
 #[derive(Default)]
 pub(in crate::recommend) struct OwnPurchases {
-    weights: BTreeMap<RowId, f32>,
+    weights: BTreeMap<ItemIndex, f32>,
     largest: f32,
 }
 
@@ -30,15 +30,17 @@ impl OwnPurchases {
         history: &[PastInteraction],
         evidence: &Evidence<'_>,
         now: UnixMillis,
-        can_use: &dyn Fn(RowId) -> bool,
+        can_use: &dyn Fn(ItemIndex) -> bool,
     ) -> Self {
         let mut purchases = Self::default();
         for own in history.iter().filter(|own| !own.purchase_times.is_empty()) {
-            let Some(row) = evidence.catalog.find_row(&own.item).filter(|row| can_use(*row)) else {
+            let Some(index) =
+                evidence.catalog.find_index(&own.item).filter(|index| can_use(*index))
+            else {
                 continue;
             };
-            let each = (RATE_OFFSET + evidence.repeat_rate(row)).powf(RATE_EXPONENT);
-            let weight = purchases.weights.entry(row).or_default();
+            let each = (RATE_OFFSET + evidence.repeat_rate(index)).powf(RATE_EXPONENT);
+            let weight = purchases.weights.entry(index).or_default();
             for at in &own.purchase_times {
                 *weight +=
                     each * (1.0 + RECENT_EXTRA * fade_purchase(*at, now, RECENT_HALF_LIFE_DAYS));
@@ -52,9 +54,9 @@ impl OwnPurchases {
         self.weights.is_empty()
     }
 
-    /// Returns the score of a row. The best one has 1.
-    pub(super) fn score(&self, row: RowId) -> f32 {
-        self.weights.get(&row).map_or(0.0, |own| own / self.largest)
+    /// Returns the score of an item. The best one has 1.
+    pub(super) fn score(&self, index: ItemIndex) -> f32 {
+        self.weights.get(&index).map_or(0.0, |own| own / self.largest)
     }
 }
 
@@ -74,18 +76,18 @@ impl CandidateSource for RepeatSource<'_> {
         signal_set(&[Signal::Behavior, Signal::Aggregate])
     }
 
-    fn find_candidates(&self, _: usize, filter: &RowFilter<'_>) -> CandidateResult {
+    fn find_candidates(&self, _: usize, filter: &ItemFilter<'_>) -> CandidateResult {
         if self.only_scores {
             return Ok(Vec::new());
         }
-        let rows = self.purchases.weights.keys().copied().filter(|row| filter.allows(*row));
-        let mut found = score_rows(self, rows)?;
+        let indices = self.purchases.weights.keys().copied().filter(|index| filter.allows(*index));
+        let mut found = score_items(self, indices)?;
         found.sort_by(|a, b| b.1.score.total_cmp(&a.1.score));
         Ok(found)
     }
 
-    fn score(&self, row: RowId) -> Option<SourceScore> {
-        to_source_score(self.name(), Some(Signal::Behavior), self.purchases.score(row))
+    fn score(&self, index: ItemIndex) -> Option<SourceScore> {
+        to_source_score(self.name(), Some(Signal::Behavior), self.purchases.score(index))
     }
 }
 
@@ -101,14 +103,14 @@ impl CandidateSource for SalesSource<'_> {
         signal_set(&[Signal::Aggregate])
     }
 
-    fn find_candidates(&self, wanted: usize, filter: &RowFilter<'_>) -> CandidateResult {
+    fn find_candidates(&self, wanted: usize, filter: &ItemFilter<'_>) -> CandidateResult {
         let items = self.0.sales().into_iter().flat_map(|sales| sales.best_sellers());
-        let rows = items.filter_map(|item| self.0.lists?.number_to_row(*item));
-        score_rows(self, filter.select(rows).take(wanted))
+        let indices = items.filter_map(|item| self.0.lists?.number_to_index(*item));
+        score_items(self, filter.select(indices).take(wanted))
     }
 
-    fn score(&self, row: RowId) -> Option<SourceScore> {
-        let share = self.0.sales()?.share_of(self.0.lists?.row_to_number(row)?);
+    fn score(&self, index: ItemIndex) -> Option<SourceScore> {
+        let share = self.0.sales()?.share_of(self.0.lists?.index_to_number(index)?);
         to_source_score(source_table::SALES, Some(Signal::Aggregate), share)
     }
 }

@@ -3,18 +3,18 @@
 use std::cell::OnceCell;
 
 use bailiwick_core::policy::{Signal, SignalSet};
-use bailiwick_core::ranking::{CandidateSource, RowFilter, RowId, SourceScore};
+use bailiwick_core::ranking::{CandidateSource, ItemFilter, ItemIndex, SourceScore};
 use bailiwick_learning::{QueryScores, TextIndex};
 
-use super::{CandidateResult, score_rows, signal_set, to_source_score};
-use crate::catalog::PassingRows;
+use super::{CandidateResult, score_items, signal_set, to_source_score};
+use crate::catalog::PassingItems;
 use crate::recommend::source_table;
 
 /// The search for one query.
 pub(in crate::recommend) struct QuerySource<'a> {
     texts: &'a TextIndex,
     words: &'a str,
-    passing: Option<&'a PassingRows>,
+    passing: Option<&'a PassingItems>,
     scores: OnceCell<QueryScores<'a>>,
 }
 
@@ -22,7 +22,7 @@ impl<'a> QuerySource<'a> {
     pub(in crate::recommend) fn new(
         texts: &'a TextIndex,
         words: &'a str,
-        passing: Option<&'a PassingRows>,
+        passing: Option<&'a PassingItems>,
     ) -> Self {
         Self { texts, words, passing, scores: OnceCell::new() }
     }
@@ -37,19 +37,19 @@ impl CandidateSource for QuerySource<'_> {
         signal_set(&[Signal::Context])
     }
 
-    fn find_candidates(&self, wanted: usize, filter: &RowFilter<'_>) -> CandidateResult {
-        let shown = |row| filter.allows(row);
-        let may_pass = |row| self.passing.is_none_or(|rows| rows.contains(row));
+    fn find_candidates(&self, wanted: usize, filter: &ItemFilter<'_>) -> CandidateResult {
+        let shown = |index| filter.allows(index);
+        let may_pass = |index| self.passing.is_none_or(|indices| indices.contains(index));
         let scores = self.texts.score_query(self.words);
-        let rows = scores.find_best(wanted, may_pass, shown);
+        let indices = scores.find_best(wanted, may_pass, shown);
         // A second search, for items from one place, keeps the scale of the first.
-        if let Some(&best) = rows.first() {
+        if let Some(&best) = indices.first() {
             self.scores.get_or_init(|| scores.scaled_to(best));
         }
-        score_rows(self, rows.into_iter())
+        score_items(self, indices.into_iter())
     }
 
-    fn score(&self, row: RowId) -> Option<SourceScore> {
-        to_source_score(source_table::QUERY, Some(Signal::Context), self.scores.get()?.score(row))
+    fn score(&self, index: ItemIndex) -> Option<SourceScore> {
+        to_source_score(source_table::QUERY, Some(Signal::Context), self.scores.get()?.score(index))
     }
 }

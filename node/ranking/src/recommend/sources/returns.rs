@@ -1,7 +1,7 @@
 //! The session's own items, for a request with `hide: []`. Shoppers go back to compare, and readers seldom do.
 
 use bailiwick_core::policy::{Signal, SignalSet};
-use bailiwick_core::ranking::{CandidateSource, RowFilter, RowId, SourceScore};
+use bailiwick_core::ranking::{CandidateSource, ItemFilter, ItemIndex, SourceScore};
 
 use super::{CandidateResult, signal_set, to_source_score};
 use crate::recommend::evidence::Evidence;
@@ -39,13 +39,13 @@ impl CandidateSource for ReturnSource<'_> {
         signal_set(&[Signal::Session, Signal::Aggregate])
     }
 
-    fn find_candidates(&self, wanted: usize, filter: &RowFilter<'_>) -> CandidateResult {
-        let rows = filter.select(self.0.items.iter().map(|seed| seed.row));
-        super::score_rows(self, rows.take(wanted))
+    fn find_candidates(&self, wanted: usize, filter: &ItemFilter<'_>) -> CandidateResult {
+        let indices = filter.select(self.0.items.iter().map(|seed| seed.index));
+        super::score_items(self, indices.take(wanted))
     }
 
-    fn score(&self, row: RowId) -> Option<SourceScore> {
-        let seed = self.0.items.iter().find(|seed| seed.row == row)?;
+    fn score(&self, index: ItemIndex) -> Option<SourceScore> {
+        let seed = self.0.items.iter().find(|seed| seed.index == index)?;
         let score = (-f32::from(seed.place) / FADING_PLACES).exp();
         to_source_score(self.name(), Some(Signal::Session), score)
     }

@@ -69,7 +69,7 @@ fn random_requests_get_the_answers_that_nothing_kept_would_give() {
 }
 
 #[test]
-fn a_new_item_in_the_row_of_a_deleted_one_is_neither_seen_nor_popular() {
+fn a_new_item_at_the_index_of_a_deleted_one_is_neither_seen_nor_popular() {
     let mut replica = CatalogReplica::new();
     replica.put_items([item(1), item(2)]);
     let counts = [(name(1), 5.0)];

@@ -33,20 +33,24 @@ fn in_order(items: &[u32]) -> UserHistory {
     UserHistory { behavior, ..UserHistory::default() }
 }
 
-fn rows(catalog: &ItemCatalog, history: &UserHistory, asked: v1::RecommendRequest) -> Vec<RowId> {
-    answer(&catalog.view(), history, asked).items.iter().map(|item| item.row).collect()
+fn indices(
+    catalog: &ItemCatalog,
+    history: &UserHistory,
+    asked: v1::RecommendRequest,
+) -> Vec<ItemIndex> {
+    answer(&catalog.view(), history, asked).items.iter().map(|item| item.index).collect()
 }
 
 #[test]
 fn the_last_click_weighs_most_in_a_profile_and_in_a_session() {
     let catalog = with_lists(two_series());
     for (taken, next) in [([10, 110], 111), ([110, 10], 11)] {
-        assert_eq!(rows(&catalog, &in_order(&taken), session(&[]))[0], next);
-        assert_eq!(rows(&catalog, &liked(&[]), session(&taken))[0], next);
+        assert_eq!(indices(&catalog, &in_order(&taken), session(&[]))[0], next);
+        assert_eq!(indices(&catalog, &liked(&[]), session(&taken))[0], next);
     }
     assert_eq!(
-        rows(&catalog, &liked(&[]), session(&[10; 200])),
-        rows(&catalog, &liked(&[]), session(&[10]))
+        indices(&catalog, &liked(&[]), session(&[10; 200])),
+        indices(&catalog, &liked(&[]), session(&[10]))
     );
 }
 
@@ -56,8 +60,8 @@ fn with_nothing_hidden_the_session_s_items_rank_by_how_often_users_return() {
         let mut lists = two_series();
         lists.lists.return_rate = return_rate;
         let asked = serde_json::json!({"session": ["0110", "0010"], "hide": hide, "limit": 100});
-        let slate = rows(&with_lists(lists), &liked(&[]), from_json(asked));
-        [10, 110].map(|own| slate.iter().position(|row| *row == own))
+        let slate = indices(&with_lists(lists), &liked(&[]), from_json(asked));
+        [10, 110].map(|own| slate.iter().position(|index| *index == own))
     };
     assert_eq!(ask(Some(0.2), Some([])), [Some(0), Some(1)]);
     assert!(ask(Some(0.0), Some([])).iter().all(|place| *place > Some(10)), "users never return");
@@ -79,7 +83,7 @@ fn a_new_item_s_twin_leads_although_texts_weigh_little_for_other_items() {
         blends: Blends([blend; _]),
         ..two_series()
     }));
-    assert_eq!(rows(&catalog, &liked(&[]), viewing("0400"))[0], ITEMS + 1);
+    assert_eq!(indices(&catalog, &liked(&[]), viewing("0400"))[0], ITEMS + 1);
 }
 
 /// The model knows item 5, and not the last one. Both have the seed's creator.
@@ -92,7 +96,7 @@ fn texts_stand_in_for_a_missing_vector() {
     let catalog = serving_of(by_ben);
     let asked = v1::RecommendRequest { limit: Some(100), ..session(&[4]) };
     let ranking = answer(&catalog.view(), &liked(&[]), asked);
-    let rare = ranking.items.iter().find(|item| item.row == ITEMS - 1).unwrap();
+    let rare = ranking.items.iter().find(|item| item.index == ITEMS - 1).unwrap();
     let (by_model, _) = rare.contributions.iter().find(|(it, _)| it.source == "session").unwrap();
     assert!(by_model.score > 0.05 && by_model.explanation_item == Some(4), "{rare:?}");
 }
@@ -109,8 +113,8 @@ fn uploaded_vectors_lead_similar_across_the_shop_s_sections_only_if_the_row_says
     replica.put_items((0..120).map(describe));
     let catalog = Arc::clone(&replica.catalog);
     let asked = serde_json::json!({"row": "similar", "context": {"item": "0003"}, "limit": 10});
-    let shown = rows(&catalog, &liked(&[]), from_json(asked.clone()));
-    assert!(shown.len() == 10 && shown.iter().all(|row| row % 7 == 3), "{shown:?}");
+    let shown = indices(&catalog, &liked(&[]), from_json(asked.clone()));
+    assert!(shown.len() == 10 && shown.iter().all(|index| index % 7 == 3), "{shown:?}");
 
     let definition = serde_json::json!({"name": "similar", "kind": "similar", "vector_share": 1});
     let definition = Some(from_json(definition));
@@ -119,17 +123,17 @@ fn uploaded_vectors_lead_similar_across_the_shop_s_sections_only_if_the_row_says
         definition,
         changed_index: None,
     }));
-    let shown = rows(&catalog, &liked(&[]), from_json(asked));
-    assert!(shown.len() == 10 && shown.iter().all(|row| row % 10 == 3), "{shown:?}");
+    let shown = indices(&catalog, &liked(&[]), from_json(asked));
+    assert!(shown.len() == 10 && shown.iter().all(|index| index % 10 == 3), "{shown:?}");
 }
 
 #[test]
 fn the_item_in_view_chooses_the_slate_and_the_profile_only_reorders_it() {
     let catalog = with_lists(two_series());
-    let guest = rows(&catalog, &liked(&[]), viewing("0005"));
-    let known = rows(&catalog, &in_order(&[110, 111, 112, 22]), viewing("0005"));
+    let guest = indices(&catalog, &liked(&[]), viewing("0005"));
+    let known = indices(&catalog, &in_order(&[110, 111, 112, 22]), viewing("0005"));
     assert_eq!(guest.iter().collect::<BTreeSet<_>>(), known.iter().collect::<BTreeSet<_>>());
-    let place = |slate: &[RowId]| slate.iter().position(|row| *row == 19).unwrap();
+    let place = |slate: &[ItemIndex]| slate.iter().position(|index| *index == 19).unwrap();
     assert!(known[0] == 6 && place(&known) < place(&guest), "{guest:?} {known:?}");
 }
 
@@ -137,7 +141,7 @@ fn the_item_in_view_chooses_the_slate_and_the_profile_only_reorders_it() {
 fn an_item_in_view_that_is_unknown_or_stands_alone_leaves_the_slate_to_the_profile() {
     let catalog = with_lists(two_series());
     for item in ["gone", "0300"] {
-        assert_eq!(rows(&catalog, &in_order(&[110]), viewing(item))[0], 111);
+        assert_eq!(indices(&catalog, &in_order(&[110]), viewing(item))[0], 111);
     }
 }
 
@@ -146,7 +150,7 @@ fn on_the_first_day_an_item_finds_its_kin_and_a_guest_gets_no_alphabet() {
     let kettle = |number, title: &str| v1::Item { title: title.into(), ..item(number) };
     let kettles = [kettle(ITEMS, "Copper kettle small"), kettle(ITEMS + 1, "Copper kettle large")];
     let catalog = ItemCatalog::standalone(None, (0..ITEMS).map(item).chain(kettles).collect());
-    assert_eq!(rows(&catalog, &liked(&[]), viewing("0400"))[0], ITEMS + 1);
+    assert_eq!(indices(&catalog, &liked(&[]), viewing("0400"))[0], ITEMS + 1);
     let view = catalog.view();
     let history = liked(&[]);
     let shown = items_to_proto(
@@ -168,14 +172,14 @@ fn a_model_of_an_earlier_release_is_masked_below_the_floor() {
         let ranking = answer(&catalog.view(), &liked(&[]), viewing(item)).items.into_iter();
         let scored = ranking
             .filter(|item| item.contributions.iter().any(|(score, _)| score.source == "in_view"));
-        scored.map(|item| item.row).collect::<Vec<_>>()
+        scored.map(|item| item.index).collect::<Vec<_>>()
     };
     serve_model(&catalog, 5);
-    assert!(by_model("0300").iter().any(|row| *row > 200));
+    assert!(by_model("0300").iter().any(|index| *index > 200));
     serve_model(&catalog, 0);
     assert!(by_model("0300").is_empty());
     let common = by_model("0005");
-    assert!(!common.is_empty() && common.iter().all(|row| row % 100 < 30 && *row < 200));
+    assert!(!common.is_empty() && common.iter().all(|index| index % 100 < 30 && *index < 200));
 }
 
 /// The items 100 to 129 are today's, and stale items count little.
@@ -196,8 +200,8 @@ fn a_returning_reader_gets_today_s_items_but_the_archive_keeps_its_neighbors() {
     let trends = ItemTrends::new(today.collect());
     let blends = Blends(Occasion::ALL.map(news));
     let catalog = with_lists(ServedLists { trends, blends, ..two_series() });
-    assert!(rows(&catalog, &in_order(&[4, 5]), session(&[])).iter().all(|row| *row >= 100));
-    assert!(rows(&catalog, &liked(&[]), viewing("0005")).iter().all(|row| *row < 30));
+    assert!(indices(&catalog, &in_order(&[4, 5]), session(&[])).iter().all(|index| *index >= 100));
+    assert!(indices(&catalog, &liked(&[]), viewing("0005")).iter().all(|index| *index < 30));
 }
 
 /// The lists know item 0. The others came later: one from the archive, one of now, and one that is scheduled.
@@ -232,6 +236,6 @@ fn an_item_near_the_mean_of_all_vectors_is_not_near_to_every_item() {
     let space = VectorSpace::new("default", 24, Metric::Cosine).unwrap();
     let catalog = ItemCatalog::standalone(Some(&space), (0..380).map(describe).collect());
     let shown =
-        rows(&catalog, &liked(&[]), v1::RecommendRequest { limit: Some(60), ..viewing("0001") });
-    assert!(shown.iter().all(|row| row % 4 == 1 || row % 19 == 1), "{shown:?}");
+        indices(&catalog, &liked(&[]), v1::RecommendRequest { limit: Some(60), ..viewing("0001") });
+    assert!(shown.iter().all(|index| index % 4 == 1 || index % 19 == 1), "{shown:?}");
 }

@@ -21,9 +21,9 @@ fn dated() -> ItemCatalog {
     ItemCatalog::standalone(None, (0..ITEMS).map(dated).collect())
 }
 
-fn names(catalog: &CatalogView<'_>, found: &[(RowId, SourceScore)]) -> Vec<u32> {
-    let number = |row: RowId| catalog.metadata(row).unwrap().id.as_str().parse().unwrap();
-    found.iter().map(|(row, _)| number(*row)).collect()
+fn names(catalog: &CatalogView<'_>, found: &[(ItemIndex, SourceScore)]) -> Vec<u32> {
+    let number = |index: ItemIndex| catalog.metadata(index).unwrap().id.as_str().parse().unwrap();
+    found.iter().map(|(index, _)| number(*index)).collect()
 }
 
 /// A rare category is looked up in the index. The order is the same as in a search of the whole catalog.
@@ -31,19 +31,19 @@ fn names(catalog: &CatalogView<'_>, found: &[(RowId, SourceScore)]) -> Vec<u32> 
 fn the_items_of_a_rare_category_are_found_without_the_others() {
     let item_catalog = dated();
     let catalog = item_catalog.view();
-    let rows = in_categories(&catalog, &["rare"]);
+    let indices = in_categories(&catalog, &["rare"]);
     let find = |passing| {
         let looked_at = std::cell::Cell::new(0);
-        let keep = |row: RowId| {
+        let keep = |index: ItemIndex| {
             looked_at.set(looked_at.get() + 1);
-            rows.contains(row)
+            indices.contains(index)
         };
         let source = EditorialSource { catalog: &catalog, passing, fills: true };
-        let found = source.find_candidates(100, &RowFilter::new(&keep)).unwrap();
+        let found = source.find_candidates(100, &ItemFilter::new(&keep)).unwrap();
         (names(&catalog, &found), looked_at.get())
     };
     let expected: Vec<u32> = (0..10).rev().map(|n| n * 40).collect();
-    assert_eq!(find(Some(&rows)), (expected.clone(), 10));
+    assert_eq!(find(Some(&indices)), (expected.clone(), 10));
     assert_eq!(find(None), (expected, 400));
 }
 
@@ -57,10 +57,10 @@ fn declared_creators_and_languages_are_found_among_unpopular_items() {
         let source = InterestSource {
             catalog: &catalog,
             interests: &interests,
-            popular: popular.find_rows(&catalog),
+            popular: popular.find_scores(&catalog),
             only_reorders: false,
         };
-        let found = source.find_candidates(100, &RowFilter::new(&|_| true)).unwrap();
+        let found = source.find_candidates(100, &ItemFilter::new(&|_| true)).unwrap();
         names(&catalog, &found)
     };
     let one = |text: &str| vec![text.to_owned()];

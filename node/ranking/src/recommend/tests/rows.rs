@@ -268,7 +268,7 @@ fn abroad_neither_a_narrow_filter_nor_fatigue_tells_the_history() {
                 ..request(&decision, &query, &location, history, &[], 0)
             };
             let ranking = recommend_items(&request, &cafe.catalog.view());
-            ranking.items.iter().map(|item| (item.row, item.score)).collect::<Vec<_>>()
+            ranking.items.iter().map(|item| (item.index, item.score)).collect::<Vec<_>>()
         };
         let blank = UserHistory { blocked: history.blocked.clone(), ..UserHistory::default() };
         let of_nobody = list_scores(HistoryDisclosure::Hidden, &blank);
@@ -392,7 +392,7 @@ fn a_pin_can_belong_to_one_product_and_an_unfilled_row_has_nothing_else() {
     assert_eq!((items.len(), items[0].as_str()), (20, "eggs:pinned"));
 }
 
-/// The second node has other row numbers and a model.
+/// The second node has other indices and a model.
 #[test]
 fn pages_repeat_nothing_whichever_node_answers() {
     let nodes = [ItemCatalog::standalone(None, (0..ITEMS).rev().map(item).collect()), serving()];

@@ -161,7 +161,7 @@ fn exploration_adds_no_copy() {
         let page = recommend_items(&request, catalog);
         let ids = list_ids(catalog, &page);
         let songs: BTreeSet<_> = ids.iter().map(|id| id[1..].parse::<u32>().unwrap() / 5).collect();
-        assert_eq!((page.explored_rows.len(), songs.len()), (2, 4));
+        assert_eq!((page.explored_items.len(), songs.len()), (2, 4));
     });
 }
 

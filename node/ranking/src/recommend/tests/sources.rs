@@ -25,7 +25,7 @@ fn every_source_has_a_weight() {
     let sources = plan.build_sources(&request, &Blends::default(), None);
     let scorer = plan.build_scorer(&Blends::default());
     let names: Vec<_> = sources.iter().map(|s| s.name()).chain(["followed", "catalog"]).collect();
-    assert_eq!(names.len(), FIT_KINDS.len() + 8);
+    assert_eq!(names.len(), SEEDED_KINDS.len() + 8);
     for source in names {
         let score = SourceScore { source, signal: None, score: 1.0, explanation_item: None };
         assert!(scorer.contribution(0, &score) > 0.0, "{source}");
@@ -60,7 +60,7 @@ fn what_chance_brings_passes_every_filter() {
     for seed in 0..200 {
         let request = request(&decision, &query, &location, &history, &popular, seed);
         let ranking = recommend_items(&request, &catalog);
-        assert_eq!((ranking.items.len(), ranking.explored_rows.len()), (10, 3));
+        assert_eq!((ranking.items.len(), ranking.explored_items.len()), (10, 3));
         let logged = explored_to_proto(&ranking, &catalog);
         let shown = items_to_proto(
             &ranking,
@@ -109,12 +109,12 @@ fn a_new_item_by_a_creator_one_liked_is_found() {
         let brought = brought.map(|ranked| {
             let sum: f32 = ranked.contributions.iter().map(|(_, share)| share).sum();
             assert!((sum - ranked.score).abs() < 1e-6);
-            (ranked.row, from(ranked))
+            (ranked.index, from(ranked))
         });
         (decision.variant, brought.collect::<Vec<_>>())
     };
-    let row = |number| catalog.find_row(&name(number)).unwrap();
-    let found = vec![(row(ITEMS), Some(row(3)))];
+    let index = |number| catalog.find_index(&name(number)).unwrap();
+    let found = vec![(index(ITEMS), Some(index(3)))];
     assert_eq!(said(agreeing(), &history), (AlgorithmVariant::ProfileStandard, found));
     assert_eq!(
         said(agreeing(), &UserHistory::default()),

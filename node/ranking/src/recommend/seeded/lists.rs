@@ -3,10 +3,10 @@
 use std::sync::OnceLock;
 
 use bailiwick_ann::AnnError;
-use bailiwick_core::ranking::{BlendPart, RowFilter, RowId};
+use bailiwick_core::ranking::{BlendPart, ItemFilter, ItemIndex};
 use bailiwick_learning::{BestItems, NeighborScores};
 
-use super::RowScores;
+use super::ItemScores;
 use crate::recommend::evidence::{Evidence, NeighborKind, ReleasedLists};
 use crate::recommend::seeds::SeedItems;
 
@@ -60,10 +60,10 @@ impl<'a> ListScores<'a> {
         part: BlendPart,
         evidence: &Evidence<'a>,
         seeds: &'a SeedItems,
-        filter: &RowFilter<'_>,
+        filter: &ItemFilter<'_>,
     ) -> Option<Self> {
         let served = evidence.lists?;
-        let shown = |item| served.number_to_row(item).is_some_and(|row| filter.allows(row));
+        let shown = |item| served.number_to_index(item).is_some_and(|index| filter.allows(index));
         let sums = sum_seed_lists(part, served, seeds);
         let (_, best) = sums.select_shown(1, &shown).pop()?;
         // If the last seed has no list, the faint sums of earlier ones must not count as much as its list would.
@@ -87,48 +87,54 @@ fn sum_seed_lists<'a>(
         BlendPart::Next => (
             next,
             NeighborKind::Next,
-            seeds.latest_rows(30, |place| 0.4 * (-place / 1.5).exp() + 0.6 * (-place / 8.0).exp()),
+            seeds.latest_items(30, |place| 0.4 * (-place / 1.5).exp() + 0.6 * (-place / 8.0).exp()),
         ),
         BlendPart::Adjacent => {
-            (adjacent, NeighborKind::Adjacent, seeds.latest_rows(10, |place| (-place).exp()))
+            (adjacent, NeighborKind::Adjacent, seeds.latest_items(10, |place| (-place).exp()))
         }
         BlendPart::Orders => {
-            (orders, NeighborKind::Orders, seeds.latest_rows(10, |place| (-place / 2.0).exp()))
+            (orders, NeighborKind::Orders, seeds.latest_items(10, |place| (-place / 2.0).exp()))
         }
         BlendPart::Baskets => {
-            (baskets, NeighborKind::Baskets, seeds.latest_rows(usize::MAX, |_| 1.0))
+            (baskets, NeighborKind::Baskets, seeds.latest_items(usize::MAX, |_| 1.0))
         }
         _ => {
-            let taken = rows_to_numbers(served, seeds.weighted_rows());
+            let taken = indices_to_numbers(served, seeds.weighted_items());
             return taste.get_or_init(|| {
                 SortedSums::new(served.sum_lists(NeighborKind::Taste, taken), seeds)
             });
         }
     };
-    let latest = rows_to_numbers(served, latest);
+    let latest = indices_to_numbers(served, latest);
     cache.get_or_init(|| SortedSums::new(served.sum_lists(kind, latest), seeds))
 }
 
-/// Gives weighted rows their numbers in the lists, and drops those without one.
-fn rows_to_numbers(
+/// Gives weighted items their numbers in the lists, and drops those without one.
+fn indices_to_numbers(
     served: ReleasedLists<'_>,
-    rows: impl Iterator<Item = (RowId, f32)> + Clone,
+    indices: impl Iterator<Item = (ItemIndex, f32)> + Clone,
 ) -> impl Iterator<Item = (u32, f32)> + Clone {
-    rows.filter_map(move |(row, weight)| Some((served.row_to_number(row)?, weight)))
+    indices.filter_map(move |(index, weight)| Some((served.index_to_number(index)?, weight)))
 }
 
-impl RowScores for ListScores<'_> {
-    fn find_best(&self, wanted: usize, filter: &RowFilter<'_>) -> Result<Vec<RowId>, AnnError> {
-        let shown = |item| self.lists.number_to_row(item).is_some_and(|row| filter.allows(row));
+impl ItemScores for ListScores<'_> {
+    fn find_best(
+        &self,
+        wanted: usize,
+        filter: &ItemFilter<'_>,
+    ) -> Result<Vec<ItemIndex>, AnnError> {
+        let shown =
+            |item| self.lists.number_to_index(item).is_some_and(|index| filter.allows(index));
         let best = self.sums.select_shown(wanted, &shown).into_iter();
-        Ok(best.filter_map(|(item, _)| self.lists.number_to_row(item)).collect())
+        Ok(best.filter_map(|(item, _)| self.lists.number_to_index(item)).collect())
     }
 
-    fn score(&self, row: RowId) -> f32 {
-        self.lists.row_to_number(row).map_or(0.0, |item| self.sums.all.score(item) / self.unit)
+    fn score(&self, index: ItemIndex) -> f32 {
+        self.lists.index_to_number(index).map_or(0.0, |item| self.sums.all.score(item) / self.unit)
     }
 
-    fn explanation_item(&self, row: RowId) -> Option<RowId> {
-        self.lists.number_to_row(self.sums.all.explanation_item(self.lists.row_to_number(row)?)?)
+    fn explanation_item(&self, index: ItemIndex) -> Option<ItemIndex> {
+        self.lists
+            .number_to_index(self.sums.all.explanation_item(self.lists.index_to_number(index)?)?)
     }
 }

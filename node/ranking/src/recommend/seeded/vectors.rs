@@ -4,12 +4,12 @@ use std::cell::OnceCell;
 
 use bailiwick_ann::{AnnError, VectorSpace};
 use bailiwick_core::math::{add_scaled, dot, normalize_vector};
-use bailiwick_core::ranking::{ItemLookup as _, Occasion, RowFilter, RowId};
+use bailiwick_core::ranking::{ItemFilter, ItemIndex, ItemLookup as _, Occasion};
 use bailiwick_learning::{PooledHistory, SimilarityScorer};
 
-use super::RowScores;
+use super::ItemScores;
 use super::search::{CachedHits, IndexSearch, SearchBounds};
-use crate::catalog::{CatalogView, RowBinding};
+use crate::catalog::{CatalogBinding, CatalogView};
 use crate::models::ServedModel;
 use crate::recommend::evidence::{Evidence, NeighborKind};
 use crate::recommend::seeds::SeedItems;
@@ -21,24 +21,24 @@ const EXPLAINING_PAIRS_MAX: usize = 4;
 /// The seeds in the model's vectors.
 pub(super) struct ModelQuery {
     pooled: PooledHistory,
-    /// The seeds with their weights, ascending by row.
-    seeds: Vec<(RowId, f32)>,
+    /// The seeds with their weights, ascending by index.
+    seeds: Vec<(ItemIndex, f32)>,
     hits: CachedHits,
 }
 
 impl ModelQuery {
     fn new(evidence: &Evidence<'_>, model: &ServedModel, seeds: &SeedItems) -> Option<Self> {
-        let number = |(row, weight)| Some((evidence.model_number(row)?, weight));
-        let taken = seeds.weighted_rows().filter_map(number);
+        let number = |(index, weight)| Some((evidence.model_number(index)?, weight));
+        let taken = seeds.weighted_items().filter_map(number);
         let pooled = SimilarityScorer::from_history(model.embeddings(), taken)?.into_pooled();
-        let mut seeds: Vec<_> = seeds.weighted_rows().collect();
-        seeds.sort_unstable_by_key(|(row, _)| *row);
+        let mut seeds: Vec<_> = seeds.weighted_items().collect();
+        seeds.sort_unstable_by_key(|(index, _)| *index);
         Some(Self { pooled, seeds, hits: CachedHits::default() })
     }
 
     pub(super) fn count_bytes(&self) -> usize {
         self.pooled.count_bytes()
-            + self.seeds.capacity() * size_of::<(RowId, f32)>()
+            + self.seeds.capacity() * size_of::<(ItemIndex, f32)>()
             + CachedHits::BYTES_MAX
     }
 }
@@ -46,7 +46,7 @@ impl ModelQuery {
 /// The similarity to the seeds by the model's vectors.
 pub(super) struct ModelScores<'a> {
     evidence: &'a Evidence<'a>,
-    model: &'a RowBinding<ServedModel>,
+    model: &'a CatalogBinding<ServedModel>,
     query: &'a ModelQuery,
     scorer: SimilarityScorer<'a>,
     occasion: Occasion,
@@ -67,51 +67,63 @@ impl<'a> ModelScores<'a> {
         Some(Self { evidence, model, query, scorer, occasion: seeds.occasion, bounds })
     }
 
-    /// Returns the seeds that enough users took together with a row. No reason may name another one.
+    /// Returns the seeds that enough users took together with an item. No reason may name another one.
     #[expect(clippy::indexing_slicing, reason = "a binary search found the place")]
-    fn list_joined_seeds(&self, row: RowId) -> Option<Vec<(u32, f32)>> {
+    fn list_joined_seeds(&self, index: ItemIndex) -> Option<Vec<(u32, f32)>> {
         let served = self.evidence.lists?;
-        let joined = served.list_neighbors(NeighborKind::Taste, served.row_to_number(row)?);
+        let joined = served.list_neighbors(NeighborKind::Taste, served.index_to_number(index)?);
         let to_seed = |(item, _)| {
             let place = self
                 .query
                 .seeds
-                .binary_search_by_key(&served.number_to_row(item)?, |(row, _)| *row);
-            let (row, weight) = self.query.seeds[place.ok()?];
-            Some((self.evidence.model_number(row)?, weight))
+                .binary_search_by_key(&served.number_to_index(item)?, |(index, _)| *index);
+            let (index, weight) = self.query.seeds[place.ok()?];
+            Some((self.evidence.model_number(index)?, weight))
         };
         Some(joined.filter_map(to_seed).take(EXPLAINING_PAIRS_MAX).collect())
     }
 }
 
-impl RowScores for ModelScores<'_> {
-    fn find_best(&self, wanted: usize, filter: &RowFilter<'_>) -> Result<Vec<RowId>, AnnError> {
-        let to_number = |row| self.evidence.model_number(row);
-        let to_row =
-            |number| self.model.number_to_row(number).filter(|row| to_number(*row).is_some());
-        let index = self.model.index();
+impl ItemScores for ModelScores<'_> {
+    fn find_best(
+        &self,
+        wanted: usize,
+        filter: &ItemFilter<'_>,
+    ) -> Result<Vec<ItemIndex>, AnnError> {
+        let to_number = |index| self.evidence.model_number(index);
+        let to_index =
+            |number| self.model.number_to_index(number).filter(|index| to_number(*index).is_some());
+        let vector_index = self.model.index();
         let query = self.scorer.query_vector();
         let catalog = self.evidence.catalog;
         let cache = &self.query.hits;
-        IndexSearch { catalog, index, query, cache, bounds: self.bounds, to_number, to_row }
-            .find_nearest(wanted, filter)
-    }
-
-    fn can_judge(&self, row: RowId) -> bool {
-        self.evidence.model_number(row).is_some()
-    }
-
-    fn score(&self, row: RowId) -> f32 {
-        self.evidence.model_number(row).map_or(0.0, |number| self.scorer.score(number))
-    }
-
-    fn explanation_item(&self, row: RowId) -> Option<RowId> {
-        if self.occasion == Occasion::InView && self.query.seeds.len() == 1 {
-            return self.query.seeds.first().map(|(row, _)| *row);
+        IndexSearch {
+            catalog,
+            vector_index,
+            query,
+            cache,
+            bounds: self.bounds,
+            to_number,
+            to_index,
         }
-        let target = self.evidence.model_number(row)?;
+        .find_nearest(wanted, filter)
+    }
+
+    fn can_judge(&self, index: ItemIndex) -> bool {
+        self.evidence.model_number(index).is_some()
+    }
+
+    fn score(&self, index: ItemIndex) -> f32 {
+        self.evidence.model_number(index).map_or(0.0, |number| self.scorer.score(number))
+    }
+
+    fn explanation_item(&self, index: ItemIndex) -> Option<ItemIndex> {
+        if self.occasion == Occasion::InView && self.query.seeds.len() == 1 {
+            return self.query.seeds.first().map(|(index, _)| *index);
+        }
+        let target = self.evidence.model_number(index)?;
         self.model
-            .number_to_row(self.scorer.explanation_item(target, self.list_joined_seeds(row)?)?)
+            .number_to_index(self.scorer.explanation_item(target, self.list_joined_seeds(index)?)?)
     }
 }
 
@@ -123,7 +135,7 @@ pub(super) struct VectorQuery {
     /// The products of the mean with that direction, and with itself.
     mean_products: [f32; 2],
     /// The newest seeds, each with its weight and the product of its vector with the mean.
-    seeds: Vec<(RowId, f32, f32)>,
+    seeds: Vec<(ItemIndex, f32, f32)>,
     hits: CachedHits,
 }
 
@@ -134,12 +146,12 @@ impl VectorQuery {
         let mut total = 0.0;
         let mut newest = Vec::new();
         for seed in &seeds.items {
-            let Some(vector) = catalog.vector(seed.row) else { continue };
+            let Some(vector) = catalog.vector(seed.index) else { continue };
             let weight = seed.weight * (0.3 + 0.7 / f32::from(seed.place + 1));
             add_scaled(&mut direction, vector, weight);
             total += weight;
             if weight > 0.0 && newest.len() < EXPLAINING_SEEDS_MAX {
-                newest.push((seed.row, weight, dot(vector, &mean)));
+                newest.push((seed.index, weight, dot(vector, &mean)));
             }
         }
         add_scaled(&mut direction, &mean, -total);
@@ -150,7 +162,7 @@ impl VectorQuery {
     }
 
     pub(super) fn count_bytes(&self) -> usize {
-        let seeds = self.seeds.capacity() * size_of::<(RowId, f32, f32)>();
+        let seeds = self.seeds.capacity() * size_of::<(ItemIndex, f32, f32)>();
         2 * size_of_val(&*self.mean) + seeds + CachedHits::BYTES_MAX
     }
 }
@@ -172,35 +184,39 @@ impl<'a> VectorScores<'a> {
         seeds: &'a SeedItems,
         bounds: SearchBounds<'a>,
     ) -> Option<Self> {
-        let space = catalog.item_index()?.space();
+        let space = catalog.vector_index()?.space();
         let query = seeds.sums.vectors.get_or_init(|| VectorQuery::new(catalog, seeds)).as_ref()?;
         Some(Self { catalog, space, query, seed_vectors: OnceCell::new(), bounds })
     }
 }
 
-impl RowScores for VectorScores<'_> {
+impl ItemScores for VectorScores<'_> {
     /// The index has the vectors as they were sent. The mean lowers all their products with the query alike.
-    fn find_best(&self, wanted: usize, filter: &RowFilter<'_>) -> Result<Vec<RowId>, AnnError> {
+    fn find_best(
+        &self,
+        wanted: usize,
+        filter: &ItemFilter<'_>,
+    ) -> Result<Vec<ItemIndex>, AnnError> {
         let Self { catalog, query, bounds, .. } = *self;
-        let Some(index) = catalog.item_index() else { return Ok(Vec::new()) };
+        let Some(vector_index) = catalog.vector_index() else { return Ok(Vec::new()) };
         IndexSearch {
             catalog,
-            index,
+            vector_index,
             query: &query.direction,
             cache: &query.hits,
             bounds,
             to_number: Some,
-            to_row: Some,
+            to_index: Some,
         }
         .find_nearest(wanted, filter)
     }
 
-    fn can_judge(&self, row: RowId) -> bool {
-        self.catalog.vector(row).is_some()
+    fn can_judge(&self, index: ItemIndex) -> bool {
+        self.catalog.vector(index).is_some()
     }
 
-    fn score(&self, row: RowId) -> f32 {
-        let Some(vector) = self.catalog.vector(row) else { return 0.0 };
+    fn score(&self, index: ItemIndex) -> f32 {
+        let Some(vector) = self.catalog.vector(index) else { return 0.0 };
         let VectorQuery { mean, direction, mean_products: [with_direction, squared], .. } =
             self.query;
         let [by_mean, by_direction] =
@@ -209,15 +225,15 @@ impl RowScores for VectorScores<'_> {
         ((by_direction - with_direction) / length).min(1.0)
     }
 
-    fn explanation_item(&self, row: RowId) -> Option<RowId> {
+    fn explanation_item(&self, index: ItemIndex) -> Option<ItemIndex> {
         let VectorQuery { mean, seeds, mean_products: [_, squared], .. } = self.query;
         let catalog = self.catalog;
-        let target = self.catalog.vector(row)?;
+        let target = self.catalog.vector(index)?;
         let vectors = self.seed_vectors.get_or_init(|| {
             seeds.iter().map(|(by, ..)| catalog.vector(*by).unwrap_or_default()).collect()
         });
         let offset = squared - self.space.score_pair(target, mean);
-        let share = |(&(by, weight, with_mean), vector): (&(RowId, f32, f32), &&[f32])| {
+        let share = |(&(by, weight, with_mean), vector): (&(ItemIndex, f32, f32), &&[f32])| {
             let share = weight * (self.space.score_pair(vector, target) - with_mean + offset);
             (share > 0.0).then_some((by, share))
         };

@@ -1,4 +1,4 @@
-//! The sources that fit items to seeds. Each pair of an occasion and a part of the blend is one source.
+//! The seeded sources, which score items by their relevance to seed items. Each pair of an occasion and a part of the blend is one source.
 
 mod lists;
 mod memo;
@@ -13,7 +13,8 @@ use std::sync::OnceLock;
 use bailiwick_ann::AnnError;
 use bailiwick_core::policy::{Signal, SignalSet};
 use bailiwick_core::ranking::{
-    BlendPart, CandidateSource, Occasion, RowFilter, RowId, ScoreCell, SourceError, SourceScore,
+    BlendPart, CandidateSource, ItemFilter, ItemIndex, Occasion, ScoreCell, SourceError,
+    SourceScore,
 };
 use bailiwick_learning::{AlternativeScores, TextScores, TextSums};
 
@@ -23,7 +24,7 @@ pub(super) use self::search::SearchBounds;
 use self::vectors::{ModelQuery, ModelScores, VectorQuery, VectorScores};
 use super::evidence::Evidence;
 use super::seeds::SeedItems;
-use super::source_table::FitKind;
+use super::source_table::SeededKind;
 
 /// The work on a set of seeds that no filter changes. Each part is computed when a source first needs it.
 #[derive(Default)]
@@ -54,64 +55,65 @@ fn attach_score(label: &SourceScore, score: f32) -> Option<SourceScore> {
     (score > 0.0).then_some(SourceScore { score, ..*label })
 }
 
-/// The scores of all rows by one part, for one set of seeds.
-trait RowScores {
-    /// Returns at most `wanted` rows that pass the filter, best first.
-    fn find_best(&self, wanted: usize, filter: &RowFilter<'_>) -> Result<Vec<RowId>, AnnError>;
+/// The scores of all items by one part, for one set of seeds.
+trait ItemScores {
+    /// Returns at most `wanted` items that pass the filter, best first.
+    fn find_best(&self, wanted: usize, filter: &ItemFilter<'_>)
+    -> Result<Vec<ItemIndex>, AnnError>;
 
-    /// Returns the score of a row, from 0 to about 1.
-    fn score(&self, row: RowId) -> f32;
+    /// Returns the score of an item, from 0 to about 1.
+    fn score(&self, index: ItemIndex) -> f32;
 
-    /// Returns whether the part has what it needs to score a row.
-    fn can_judge(&self, _row: RowId) -> bool {
+    /// Returns whether the part has what it needs to score an item.
+    fn can_judge(&self, _index: ItemIndex) -> bool {
         true
     }
 
-    /// Writes the scores of a batch of rows into their cells.
-    fn score_rows(&self, label: &SourceScore, rows: &[RowId], cells: &mut [ScoreCell]) {
-        for (row, cell) in rows.iter().zip(cells) {
-            cell.fill_with(|| attach_score(label, self.score(*row)));
+    /// Writes the scores of a batch of items into their cells.
+    fn score_items(&self, label: &SourceScore, indices: &[ItemIndex], cells: &mut [ScoreCell]) {
+        for (index, cell) in indices.iter().zip(cells) {
+            cell.fill_with(|| attach_score(label, self.score(*index)));
         }
     }
 
-    /// Returns the seed that speaks most for a row.
-    fn explanation_item(&self, row: RowId) -> Option<RowId>;
+    /// Returns the seed that speaks most for an item.
+    fn explanation_item(&self, index: ItemIndex) -> Option<ItemIndex>;
 }
 
-impl RowScores for TextScores<'_> {
-    fn find_best(&self, _: usize, _: &RowFilter<'_>) -> Result<Vec<RowId>, AnnError> {
-        Ok(self.top_items().iter().map(|(row, _)| *row).collect())
+impl ItemScores for TextScores<'_> {
+    fn find_best(&self, _: usize, _: &ItemFilter<'_>) -> Result<Vec<ItemIndex>, AnnError> {
+        Ok(self.top_items().iter().map(|(index, _)| *index).collect())
     }
 
-    fn score(&self, row: RowId) -> f32 {
-        TextScores::score(self, row)
+    fn score(&self, index: ItemIndex) -> f32 {
+        TextScores::score(self, index)
     }
 
-    fn explanation_item(&self, row: RowId) -> Option<RowId> {
-        TextScores::explanation_item(self, row)
-    }
-}
-
-impl RowScores for AlternativeScores<'_> {
-    fn find_best(&self, _: usize, _: &RowFilter<'_>) -> Result<Vec<RowId>, AnnError> {
-        Ok(self.top_items().iter().map(|(row, _)| *row).collect())
-    }
-
-    fn score(&self, row: RowId) -> f32 {
-        AlternativeScores::score(self, row)
-    }
-
-    fn explanation_item(&self, row: RowId) -> Option<RowId> {
-        AlternativeScores::explanation_item(self, row)
+    fn explanation_item(&self, index: ItemIndex) -> Option<ItemIndex> {
+        TextScores::explanation_item(self, index)
     }
 }
 
-/// Scores that are computed once it is known which rows may be shown.
-type LazyScores<'a> = Rc<OnceCell<Option<Box<dyn RowScores + 'a>>>>;
+impl ItemScores for AlternativeScores<'_> {
+    fn find_best(&self, _: usize, _: &ItemFilter<'_>) -> Result<Vec<ItemIndex>, AnnError> {
+        Ok(self.top_items().iter().map(|(index, _)| *index).collect())
+    }
 
-/// A source of the items that fit the seeds by one part.
-pub(super) struct FitSource<'a> {
-    kind: &'static FitKind,
+    fn score(&self, index: ItemIndex) -> f32 {
+        AlternativeScores::score(self, index)
+    }
+
+    fn explanation_item(&self, index: ItemIndex) -> Option<ItemIndex> {
+        AlternativeScores::explanation_item(self, index)
+    }
+}
+
+/// Scores that are computed once it is known which items may be shown.
+type LazyScores<'a> = Rc<OnceCell<Option<Box<dyn ItemScores + 'a>>>>;
+
+/// A source of the items that are relevant to the seeds, by one part of the blend.
+pub(super) struct SeededSource<'a> {
+    kind: &'static SeededKind,
     evidence: &'a Evidence<'a>,
     seeds: &'a SeedItems,
     bounds: SearchBounds<'a>,
@@ -119,15 +121,15 @@ pub(super) struct FitSource<'a> {
     /// Whether titles also match by parts of their words.
     has_word_parts: bool,
     scores: LazyScores<'a>,
-    /// The scores by texts, for the rows without a vector.
+    /// The scores by texts, for the items without a vector.
     stand_in: Option<LazyScores<'a>>,
     /// The lowest score of the first search.
     lowest_score: OnceCell<Option<f32>>,
 }
 
-impl<'a> FitSource<'a> {
+impl<'a> SeededSource<'a> {
     pub(super) fn new(
-        kind: &'static FitKind,
+        kind: &'static SeededKind,
         evidence: &'a Evidence<'a>,
         seeds: &'a SeedItems,
         bounds: SearchBounds<'a>,
@@ -150,7 +152,7 @@ impl<'a> FitSource<'a> {
         Self { has_word_parts, ..self }
     }
 
-    /// Lets the texts of the same seeds score the rows that have no vector. A missing score is no score of zero.
+    /// Lets the texts of the same seeds score the items that have no vector. A missing score is no score of zero.
     pub(super) fn let_texts_stand_in(sources: &mut [Self]) {
         let texts = sources.iter().filter(|source| source.kind.part == BlendPart::RecentTexts);
         let texts: Vec<_> = texts.map(|it| (it.kind.occasion, Rc::clone(&it.scores))).collect();
@@ -162,30 +164,30 @@ impl<'a> FitSource<'a> {
         }
     }
 
-    /// Returns the scores that stand in for those of a row without a vector.
-    fn find_stand_in(&self, row: RowId) -> Option<&(dyn RowScores + 'a)> {
+    /// Returns the scores that stand in for those of an item without a vector.
+    fn find_stand_in(&self, index: ItemIndex) -> Option<&(dyn ItemScores + 'a)> {
         let texts = self.stand_in.as_ref()?.get()?.as_deref()?;
-        (!self.scores.get()?.as_ref()?.can_judge(row)).then_some(texts)
+        (!self.scores.get()?.as_ref()?.can_judge(index)).then_some(texts)
     }
 
-    /// The best row by its texts scores as much as the last one that the search has found.
-    fn score_by_stand_in(&self, row: RowId) -> Option<SourceScore> {
-        let share = self.find_stand_in(row)?.score(row);
+    /// The best item by its texts scores as much as the last one that the search has found.
+    fn score_by_stand_in(&self, index: ItemIndex) -> Option<SourceScore> {
+        let share = self.find_stand_in(index)?.score(index);
         attach_score(&self.build_label(), share * (*self.lowest_score.get()?)?)
     }
 
-    fn is_returning(&self, row: RowId) -> bool {
-        self.bounds.returning.is_some_and(|rows| rows.contains(row))
+    fn is_returning(&self, index: ItemIndex) -> bool {
+        self.bounds.returning.is_some_and(|indices| indices.contains(index))
     }
 
     fn compute_scores(
         &self,
         wanted: usize,
-        filter: &RowFilter<'_>,
-    ) -> Option<Box<dyn RowScores + 'a>> {
+        filter: &ItemFilter<'_>,
+    ) -> Option<Box<dyn ItemScores + 'a>> {
         let Self { evidence, seeds, bounds, .. } = *self;
         let texts = evidence.catalog.texts();
-        let shown = |row| filter.allows(row);
+        let shown = |index| filter.allows(index);
         Some(match self.kind.part {
             BlendPart::Model => self.memoize_scores(
                 Box::new(ModelScores::new(evidence, seeds, bounds)?),
@@ -197,14 +199,14 @@ impl<'a> FitSource<'a> {
             ),
             BlendPart::Texts => {
                 let sums =
-                    seeds.sums.texts.get_or_init(|| texts.sum_history(seeds.weighted_rows()));
+                    seeds.sums.texts.get_or_init(|| texts.sum_history(seeds.weighted_items()));
                 Box::new(texts.score_sums(Cow::Borrowed(sums), wanted, shown))
             }
             BlendPart::RecentTexts if self.has_word_parts => {
-                Box::new(texts.score_alternatives(seeds.weighted_rows(), wanted, shown))
+                Box::new(texts.score_alternatives(seeds.weighted_items(), wanted, shown))
             }
             BlendPart::RecentTexts => {
-                let latest = seeds.latest_rows(8, |place| (-place / 2.0).exp());
+                let latest = seeds.latest_items(8, |place| (-place / 2.0).exp());
                 let sums = seeds.sums.recent_texts.get_or_init(|| texts.sum_history(latest));
                 Box::new(texts.score_sums(Cow::Borrowed(sums), wanted, shown))
             }
@@ -215,9 +217,9 @@ impl<'a> FitSource<'a> {
     /// Only the seeds of a profile outlast their request.
     fn memoize_scores(
         &self,
-        inner: Box<dyn RowScores + 'a>,
+        inner: Box<dyn ItemScores + 'a>,
         memo: &'a ScoreMemo,
-    ) -> Box<dyn RowScores + 'a> {
+    ) -> Box<dyn ItemScores + 'a> {
         if self.seeds.occasion == Occasion::Profile {
             Box::new(MemoizedScores { inner, memo })
         } else {
@@ -235,7 +237,7 @@ impl<'a> FitSource<'a> {
     }
 }
 
-impl CandidateSource for FitSource<'_> {
+impl CandidateSource for SeededSource<'_> {
     fn name(&self) -> &'static str {
         self.kind.name
     }
@@ -251,58 +253,58 @@ impl CandidateSource for FitSource<'_> {
     fn find_candidates(
         &self,
         wanted: usize,
-        filter: &RowFilter<'_>,
-    ) -> Result<Vec<(RowId, SourceScore)>, SourceError> {
-        let is_allowed = |row| !self.is_returning(row) && filter.allows(row);
-        let narrowed = self.bounds.returning.map(|_| RowFilter::new(&is_allowed));
+        filter: &ItemFilter<'_>,
+    ) -> Result<Vec<(ItemIndex, SourceScore)>, SourceError> {
+        let is_allowed = |index| !self.is_returning(index) && filter.allows(index);
+        let narrowed = self.bounds.returning.map(|_| ItemFilter::new(&is_allowed));
         let filter = narrowed.as_ref().unwrap_or(filter);
         // A second search, for items from one place, keeps the scale of the first.
         let Some(scores) = self.scores.get_or_init(|| self.compute_scores(wanted, filter)) else {
             return Ok(Vec::new());
         };
-        let rows = scores.find_best(wanted, filter);
-        let rows = rows.map_err(|error| SourceError {
+        let indices = scores.find_best(wanted, filter);
+        let indices = indices.map_err(|error| SourceError {
             source_name: self.kind.name,
             reason: error.to_string(),
         })?;
-        let mut found = Vec::with_capacity(rows.len());
-        found.extend(rows.into_iter().filter_map(|row| Some((row, self.score(row)?))));
+        let mut found = Vec::with_capacity(indices.len());
+        found.extend(indices.into_iter().filter_map(|index| Some((index, self.score(index)?))));
         self.lowest_score.get_or_init(|| found.iter().map(|(_, own)| own.score).reduce(f32::min));
         Ok(found)
     }
 
-    fn score(&self, row: RowId) -> Option<SourceScore> {
-        if self.is_returning(row) {
+    fn score(&self, index: ItemIndex) -> Option<SourceScore> {
+        if self.is_returning(index) {
             return None;
         }
-        let score = self.scores.get()?.as_ref()?.score(row);
-        attach_score(&self.build_label(), score).or_else(|| self.score_by_stand_in(row))
+        let score = self.scores.get()?.as_ref()?.score(index);
+        attach_score(&self.build_label(), score).or_else(|| self.score_by_stand_in(index))
     }
 
-    fn score_rows(&self, rows: &[RowId], cells: &mut [ScoreCell]) {
+    fn score_items(&self, indices: &[ItemIndex], cells: &mut [ScoreCell]) {
         let Some(Some(scores)) = self.scores.get() else { return };
         if self.bounds.returning.is_some() {
-            for (row, cell) in rows.iter().zip(cells) {
-                cell.fill_with(|| self.score(*row));
+            for (index, cell) in indices.iter().zip(cells) {
+                cell.fill_with(|| self.score(*index));
             }
             return;
         }
-        scores.score_rows(&self.build_label(), rows, cells);
+        scores.score_items(&self.build_label(), indices, cells);
         if self.stand_in.is_some() {
-            for (row, cell) in rows.iter().zip(cells) {
-                cell.fill_with(|| self.score_by_stand_in(*row));
+            for (index, cell) in indices.iter().zip(cells) {
+                cell.fill_with(|| self.score_by_stand_in(*index));
             }
         }
     }
 
-    /// Vectors and texts are expensive. A row that their search has not found seldom beats one that it has.
+    /// Vectors and texts are expensive. An item that their search has not found seldom beats one that it has.
     fn score_bound(&self) -> Option<f32> {
         use BlendPart::*;
         let is_expensive = matches!(self.kind.part, Model | Vectors | Texts | RecentTexts);
         if is_expensive { *self.lowest_score.get()? } else { None }
     }
 
-    fn explanation_item(&self, row: RowId) -> Option<RowId> {
-        self.find_stand_in(row).or(self.scores.get()?.as_deref())?.explanation_item(row)
+    fn explanation_item(&self, index: ItemIndex) -> Option<ItemIndex> {
+        self.find_stand_in(index).or(self.scores.get()?.as_deref())?.explanation_item(index)
     }
 }
