@@ -1,5 +1,10 @@
 //! The beam search in the frozen graph. It starts at some entry points and always continues from the best candidates.
 
+#![expect(
+    clippy::indexing_slicing,
+    reason = "positions and ranges come from the search itself, and a default would hide a wrong one"
+)]
+
 use std::ops::Range;
 
 use crate::error::AnnError;
@@ -13,20 +18,19 @@ use crate::quantized::{
     FITTED_SHARE, QuantizedQuery, QuantizedVectors, Quantizer, ScoreOrder, dispatch,
 };
 
-/// Nodes whose codes are all compared to find a start. They take the place of HNSW's upper layers.
+/// The number of nodes that every search compares to find a good start. They replace the upper layers of HNSW.
 const ENTRY_POINTS: usize = 256;
-/// The positions of their codes.
+/// The positions of the entry points in `entry_codes`: 0, 1, 2 and so on.
 static ENTRY_INDICES: [u32; ENTRY_POINTS] = count_up();
-/// The number of these from which the search starts.
+/// The number of entry points from which the search starts.
 const BEST_ENTRY_POINTS: usize = 8;
-/// Candidates expanded at a time. Each round has a chain of waits and wrong predictions, which they share. More than two
-/// expand too many nodes in vain.
+/// The number of candidates expanded in one round. They share the round's cache misses and branch mispredictions. With
+/// more than two, too many nodes are expanded needlessly.
 const EXPANSION_BATCH: usize = 2;
-/// Steps between two updates of the threshold while some candidates fail the filter. Finding the `k`-th candidate
-/// that passes then takes a while.
+/// The number of steps between two updates of the threshold while some candidates fail the filter. An update is slow
+/// then, because it has to search for the `k`-th candidate that passes.
 const THRESHOLD_UPDATE_INTERVAL: usize = 4;
 
-#[expect(clippy::indexing_slicing, reason = "the compiler runs it")]
 const fn count_up() -> [u32; ENTRY_POINTS] {
     let mut numbers = [0; ENTRY_POINTS];
     let mut number = 0;
@@ -58,7 +62,7 @@ pub(crate) struct SearchStats {
     pub(crate) budget_exhausted: bool,
 }
 
-/// Memory that searches use again and again.
+/// The buffers that searches reuse, so that they need not allocate.
 #[derive(Debug, Default)]
 pub(crate) struct SearchScratch {
     pub(crate) candidates: CandidateList,
@@ -74,12 +78,12 @@ pub(crate) struct ScoreBuffers<'a> {
 }
 
 impl SearchScratch {
-    /// The nodes that an expansion listed.
+    /// Returns the nodes that an expansion has listed.
     #[inline(always)]
     pub(crate) fn expanded_nodes(&self, filter_mode: FilterMode, range: Range<usize>) -> &[u32] {
         match filter_mode {
             FilterMode::PostFilter => self.visited_nodes.nodes_in_range(range),
-            FilterMode::TwoHop => self.two_hop_nodes.get(range).unwrap_or_default(),
+            FilterMode::TwoHop => &self.two_hop_nodes[range],
         }
     }
 
@@ -92,10 +96,17 @@ impl SearchScratch {
     ) -> Vec<u32> {
         let nodes = self.visited_nodes.nodes_in_range(0..self.visited_nodes.len());
         score_above(&graph.codes, query, nodes, i32::MIN, &mut self.scored_ids, &[]);
+
         let mut scores = self.scored_ids.scores().to_vec();
-        let at = scores.len().saturating_sub(count);
-        let least = if at == 0 { i32::MIN } else { *scores.select_nth_unstable(at).1 - 1 };
-        score_above(&graph.codes, query, nodes, least, &mut self.scored_ids, &[]);
+        let surplus = scores.len().saturating_sub(count);
+        let threshold = if surplus == 0 {
+            i32::MIN
+        } else {
+            let (_, worst_selected, _) = scores.select_nth_unstable(surplus);
+            *worst_selected - 1
+        };
+
+        score_above(&graph.codes, query, nodes, threshold, &mut self.scored_ids, &[]);
         self.scored_ids.iter().map(|(_, node)| node).collect()
     }
 
@@ -107,11 +118,11 @@ impl SearchScratch {
         range: Range<usize>,
     ) -> (ScoreBuffers<'_>, &[u32]) {
         let Self { candidates, scored_ids, visited_nodes, two_hop_nodes } = self;
-        let list = match filter_mode {
+        let nodes = match filter_mode {
             FilterMode::PostFilter => visited_nodes.nodes_in_range(range),
-            FilterMode::TwoHop => two_hop_nodes.get(range).unwrap_or_default(),
+            FilterMode::TwoHop => &two_hop_nodes[range],
         };
-        (ScoreBuffers { candidates, scored_ids }, list)
+        (ScoreBuffers { candidates, scored_ids }, nodes)
     }
 }
 
@@ -127,7 +138,7 @@ pub(crate) enum FilterMode {
 /// The parameters of a beam search.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct BeamParams<'a> {
-    /// Passing nodes to keep.
+    /// The width of the beam: the number of passing nodes to keep.
     pub(crate) ef: usize,
     /// The greatest number of nodes to visit.
     pub(crate) budget: usize,
@@ -142,7 +153,7 @@ pub(crate) struct BeamParams<'a> {
 /// The search stops at candidates whose gap exceeds `gap_ratio` times that of the `k`-th.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct EarlyStop {
-    /// Rows wanted.
+    /// The number of results wanted.
     pub(crate) k: usize,
     /// Candidates that are examined in any case, because this many are scored exactly.
     pub(crate) candidates_min: usize,
@@ -151,11 +162,12 @@ pub(crate) struct EarlyStop {
 }
 
 impl EarlyStop {
-    /// The score below which candidates no longer count. `None` while there are too few candidates.
+    /// Returns the score below which candidates are dropped, or `None` while there are too few candidates.
     #[inline(always)]
-    fn score_floor(self, query: &QuantizedQuery, candidates: &CandidateList) -> Option<i32> {
-        let least = candidates.score_at_rank(self.candidates_min)?;
-        Some(query.score_at_gap_ratio(candidates.score_at_rank(self.k)?, self.gap_ratio).min(least))
+    fn score_min(self, query: &QuantizedQuery, candidates: &CandidateList) -> Option<i32> {
+        let last_examined_score = candidates.score_at_rank(self.candidates_min)?;
+        let kth_score = candidates.score_at_rank(self.k)?;
+        Some(query.score_at_gap_ratio(kth_score, self.gap_ratio).min(last_examined_score))
     }
 }
 
@@ -178,25 +190,25 @@ impl<P: Fn(u32) -> bool> dispatch::SimdKernel for SimdBeamSearch<'_, P> {
 }
 
 impl QuantizedGraph {
-    /// Builds a graph of `rows` with these links, at most `links_max` for each node.
+    /// Builds a graph of `vectors` with these links, at most `links_max` for each node.
     pub(crate) fn from_links(
-        rows: MatrixView<'_>,
+        vectors: MatrixView<'_>,
         order: ScoreOrder,
         lists: &[Vec<u32>],
         links_max: usize,
     ) -> Result<Self, AnnError> {
-        Self::new(rows, order, FITTED_SHARE, NeighborGraph::from_lists(lists, links_max)?)
+        Self::new(vectors, order, FITTED_SHARE, NeighborGraph::from_lists(lists, links_max)?)
     }
 
-    /// Builds a graph of `rows` with these links. The scale of its codes fits a share of `fitted` of the values.
+    /// Builds a graph of `vectors` with these links. The range of its codes covers `fitted_share` of the values.
     pub(crate) fn new(
-        rows: MatrixView<'_>,
+        vectors: MatrixView<'_>,
         order: ScoreOrder,
-        fitted: f64,
+        fitted_share: f64,
         adjacency: NeighborGraph,
     ) -> Result<Self, AnnError> {
-        let quantizer = Quantizer::fit(rows, order, fitted);
-        let codes = QuantizedVectors::from_vectors(&quantizer, rows.len(), rows.iter())?;
+        let quantizer = Quantizer::fit(vectors, order, fitted_share);
+        let codes = QuantizedVectors::from_vectors(&quantizer, vectors.len(), vectors.iter())?;
         Self::from_codes(quantizer, codes, adjacency)
     }
 
@@ -207,9 +219,10 @@ impl QuantizedGraph {
         adjacency: NeighborGraph,
     ) -> Result<Self, AnnError> {
         let step = (adjacency.node_count() / ENTRY_POINTS).max(1);
-        let nodes = u32::try_from(adjacency.node_count()).unwrap_or(u32::MAX);
-        let entry_points: Vec<u32> = (0..nodes).step_by(step).take(ENTRY_POINTS).collect();
+        let node_count = u32::try_from(adjacency.node_count()).unwrap_or(u32::MAX);
+        let entry_points: Vec<u32> = (0..node_count).step_by(step).take(ENTRY_POINTS).collect();
         let entry_codes = codes.gather(&entry_points)?;
+
         Ok(Self { quantizer, codes, adjacency, entry_points, entry_codes })
     }
 
@@ -218,7 +231,7 @@ impl QuantizedGraph {
         Self::from_codes(self.quantizer, self.codes, NeighborGraph::from_lists(lists, links_max)?)
     }
 
-    /// The nodes that a search may start from.
+    /// Returns the nodes that a search may start from.
     pub(crate) fn entry_points(&self) -> &[u32] {
         &self.entry_points
     }
@@ -243,24 +256,25 @@ impl QuantizedGraph {
         scratch: &mut SearchScratch,
     ) -> SearchStats {
         let mut stats = self.start_search(query, params, passes, scratch);
-        let mut now = 0..0;
+
+        // Expansion runs one round ahead of scoring, so that the next round's codes are prefetched while the current
+        // ones are compared. Both ranges are positions in one list of nodes, which only grows.
+        let mut current = 0..0;
         loop {
-            let next = self.expand_best(params, passes, scratch, &mut stats);
-            if now.is_empty() && next.is_none() {
-                return stats;
-            }
-            let next = next.unwrap_or(now.end..now.end);
-            let (front, list) = scratch.split_borrows(params.filter_mode, 0..next.end);
-            let now_list = list.get(now).unwrap_or_default();
-            let next_list = list.get(next.clone());
-            // The next codes arrive while these are compared.
-            self.score_nodes(query, params, passes, front, now_list, next_list.unwrap_or_default());
-            now = next;
+            let next = match self.expand_best(params, passes, scratch, &mut stats) {
+                Some(listed) => listed,
+                None if current.is_empty() => return stats,
+                None => current.end..current.end,
+            };
+
+            let (buffers, nodes) = scratch.split_borrows(params.filter_mode, 0..next.end);
+            self.score_nodes(query, params, passes, buffers, &nodes[current], &nodes[next.clone()]);
+            current = next;
         }
     }
 
-    /// Compares some nodes and puts the good ones into the candidate list. Prefetches the codes of `wanted`, which
-    /// are compared next. Also prefetches the links of the new candidates.
+    /// Compares some nodes and puts the good ones into the candidate list. Prefetches the codes of `next_nodes`,
+    /// which are compared next. Also prefetches the links of the new candidates.
     #[inline(always)]
     pub(crate) fn score_nodes(
         &self,
@@ -268,21 +282,23 @@ impl QuantizedGraph {
         params: BeamParams<'_>,
         passes: &impl Fn(u32) -> bool,
         ScoreBuffers { candidates, scored_ids }: ScoreBuffers<'_>,
-        now: &[u32],
-        wanted: &[u32],
+        nodes: &[u32],
+        next_nodes: &[u32],
     ) {
         if let Some(stop) = params.early_stop
             && (candidates.has_only_passing()
                 || candidates.cursor().is_multiple_of(THRESHOLD_UPDATE_INTERVAL))
-            && let Some(floor) = stop.score_floor(query, candidates)
+            && let Some(score_min) = stop.score_min(query, candidates)
         {
-            candidates.raise_floor(floor);
+            candidates.raise_score_min(score_min);
         }
-        score_above(&self.codes, query, now, candidates.threshold(), scored_ids, wanted);
+
+        score_above(&self.codes, query, nodes, candidates.threshold(), scored_ids, next_nodes);
         for (score, node) in scored_ids.iter() {
-            let passes = params.filter_mode == FilterMode::TwoHop || passes(node);
+            // A two-hop expansion lists only nodes that pass.
+            let is_passing = params.filter_mode == FilterMode::TwoHop || passes(node);
             self.adjacency.prefetch(node);
-            candidates.push(score, node, passes);
+            candidates.push(score, node, is_passing);
         }
     }
 
@@ -300,28 +316,33 @@ impl QuantizedGraph {
         visited_nodes.reset(self.adjacency.node_count());
         two_hop_nodes.clear();
         visited_nodes.reserve(self.entry_points.len() + params.extra_entry_points.len());
-        let indices = ENTRY_INDICES.get(..self.entry_points.len()).unwrap_or(&ENTRY_INDICES);
-        score_above(&self.entry_codes, query, indices, i32::MIN, scored_ids, &[]);
-        for (score, index) in find_best_of_lanes(scored_ids.scores()).take(indices.len()) {
-            let node = self.entry_points.get(index).copied().unwrap_or_default();
+
+        let entry_count = self.entry_points.len();
+        let positions = &ENTRY_INDICES[..entry_count];
+        score_above(&self.entry_codes, query, positions, i32::MIN, scored_ids, &[]);
+        // In a graph with fewer entry points than lanes, the last lanes are empty and their positions don't exist.
+        for (score, position) in find_best_of_lanes(scored_ids.scores()).take(entry_count) {
+            let node = self.entry_points[position];
             self.adjacency.prefetch(node);
             if visited_nodes.insert(node) {
                 candidates.push(score, node, passes(node));
             }
         }
+
         score_above(&self.codes, query, params.extra_entry_points, i32::MIN, scored_ids, &[]);
         for (score, node) in scored_ids.iter() {
             if visited_nodes.insert(node) {
                 candidates.push(score, node, passes(node));
             }
         }
+
         SearchStats {
-            compared: self.entry_points.len() + params.extra_entry_points.len(),
+            compared: entry_count + params.extra_entry_points.len(),
             ..SearchStats::default()
         }
     }
 
-    /// Expands the best candidates: it lists their unvisited neighbours and returns their range in the list. Returns
+    /// Expands the best candidates: it lists their unvisited neighbors and returns their range in the list. Returns
     /// `None` if there was no candidate, or no budget.
     #[inline(always)]
     pub(crate) fn expand_best(
@@ -336,10 +357,11 @@ impl QuantizedGraph {
             stats.budget_exhausted = candidates.expand_next().is_some();
             return None;
         }
-        let met = visited_nodes.len();
-        let taken = two_hop_nodes.len();
-        let before = stats.expanded;
-        while stats.expanded < before + EXPANSION_BATCH {
+
+        let visited_start = visited_nodes.len();
+        let two_hop_start = two_hop_nodes.len();
+        let expanded_before = stats.expanded;
+        while stats.expanded < expanded_before + EXPANSION_BATCH {
             let Some(node) = candidates.expand_next() else { break };
             stats.expanded += 1;
             match params.filter_mode {
@@ -349,16 +371,18 @@ impl QuantizedGraph {
                 }
             }
         }
-        let found = match params.filter_mode {
-            FilterMode::PostFilter => met..visited_nodes.len(),
-            FilterMode::TwoHop => taken..two_hop_nodes.len(),
+
+        let listed = match params.filter_mode {
+            FilterMode::PostFilter => visited_start..visited_nodes.len(),
+            FilterMode::TwoHop => two_hop_start..two_hop_nodes.len(),
         };
-        stats.compared += found.len();
-        (stats.expanded > before).then_some(found)
+        stats.compared += listed.len();
+
+        if stats.expanded > expanded_before { Some(listed) } else { None }
     }
 
-    /// Lists the neighbours that pass the filter. In place of a failing neighbour, it lists that node's passing
-    /// neighbours.
+    /// Lists the neighbors that pass the filter. In place of a failing neighbor, it lists that node's passing
+    /// neighbors.
     #[inline(always)]
     fn expand_two_hop(
         &self,
@@ -368,17 +392,18 @@ impl QuantizedGraph {
         two_hop_nodes: &mut Vec<u32>,
     ) {
         self.adjacency.neighbors(node).visit_links(|link| {
-            let beyond = self.adjacency.neighbors(link);
-            visited_nodes.reserve(1 + beyond.len());
+            let second_hop = self.adjacency.neighbors(link);
+            visited_nodes.reserve(1 + second_hop.len());
             if !visited_nodes.insert(link) {
                 return;
             }
+
             if passes(link) {
                 two_hop_nodes.push(link);
             } else {
-                beyond.visit_links(|far| {
-                    if passes(far) && visited_nodes.insert(far) {
-                        two_hop_nodes.push(far);
+                second_hop.visit_links(|far_link| {
+                    if passes(far_link) && visited_nodes.insert(far_link) {
+                        two_hop_nodes.push(far_link);
                     }
                 });
             }
@@ -386,26 +411,32 @@ impl QuantizedGraph {
     }
 }
 
-/// Returns the best score at the positions 0, 8, 16 and so on, then at 1, 9, 17, each with its position. That takes no
-/// branch, and the best of all is among them.
+/// Deals the scores into [`BEST_ENTRY_POINTS`] lanes, and returns the best score of each lane with its position.
+///
+/// Lane 0 has the positions 0, 8, 16 and so on. Unlike a true top eight, this needs no branch, and the best score of all
+/// is still among the results. A lane without scores returns `i32::MIN` and its first position.
 #[inline(always)]
 fn find_best_of_lanes(scores: &[i32]) -> impl Iterator<Item = (i32, usize)> {
-    let mut best = [i32::MIN; BEST_ENTRY_POINTS];
-    let mut rounds = [0_u32; BEST_ENTRY_POINTS];
-    let (whole, rest) = scores.as_chunks::<BEST_ENTRY_POINTS>();
-    let mut last = best;
-    for (slot, score) in last.iter_mut().zip(rest) {
+    let (chunks, remainder) = scores.as_chunks::<BEST_ENTRY_POINTS>();
+    // The padding is never greater than a lane's best score, so its position is never chosen.
+    let mut last_chunk = [i32::MIN; BEST_ENTRY_POINTS];
+    for (slot, score) in last_chunk.iter_mut().zip(remainder) {
         *slot = *score;
     }
-    for (round, scores) in (0..).zip(whole.iter().chain([&last])) {
-        for ((best, best_round), &score) in best.iter_mut().zip(&mut rounds).zip(scores) {
-            *best_round = if score > *best { round } else { *best_round };
-            *best = score.max(*best);
+
+    let mut best_scores = [i32::MIN; BEST_ENTRY_POINTS];
+    let mut best_chunks = [0_u32; BEST_ENTRY_POINTS];
+    for (number, chunk) in (0..).zip(chunks.iter().chain([&last_chunk])) {
+        let lanes = best_scores.iter_mut().zip(&mut best_chunks);
+        for ((best_score, best_chunk), &score) in lanes.zip(chunk) {
+            *best_chunk = if score > *best_score { number } else { *best_chunk };
+            *best_score = score.max(*best_score);
         }
     }
+
     let positions =
-        (0..).zip(rounds).map(|(lane, round)| round as usize * BEST_ENTRY_POINTS + lane);
-    best.into_iter().zip(positions)
+        (0..).zip(best_chunks).map(|(lane, chunk)| chunk as usize * BEST_ENTRY_POINTS + lane);
+    best_scores.into_iter().zip(positions)
 }
 
 #[cfg(test)]
@@ -414,19 +445,23 @@ mod tests {
 
     use super::*;
 
-    /// A graph in which every node has links to its eight nearest nodes.
-    fn map(values: &[f32], width: usize, order: ScoreOrder) -> QuantizedGraph {
-        let rows = MatrixView::new(width, values);
-        let nodes: Vec<u32> = (0u32..).take(rows.len()).collect();
-        let near = |&node: &u32| {
-            let own = rows.row(node as usize);
-            let distances = rows.iter().map(|other| dispatch::squared_distance(own, other));
-            let mut near: Vec<_> = distances.zip(0..).filter(|n| n.1 != node).collect();
-            near.sort_unstable_by(|a, b| a.0.total_cmp(&b.0));
-            near.into_iter().map(|(_, other)| other).take(8).collect()
-        };
-        QuantizedGraph::from_links(rows, order, &nodes.iter().map(near).collect::<Vec<_>>(), 8)
-            .unwrap()
+    /// Builds a graph in which every node has links to its eight nearest nodes.
+    fn build_knn_graph(values: &[f32], width: usize, order: ScoreOrder) -> QuantizedGraph {
+        let vectors = MatrixView::new(width, values);
+
+        let mut links = Vec::new();
+        for (node, vector) in (0_u32..).zip(vectors.iter()) {
+            let mut others: Vec<(f32, u32)> = vectors
+                .iter()
+                .map(|other| dispatch::squared_distance(vector, other))
+                .zip(0..)
+                .filter(|(_, other)| *other != node)
+                .collect();
+            others.sort_unstable_by(|(a, _), (b, _)| a.total_cmp(b));
+            links.push(others.into_iter().map(|(_, other)| other).take(8).collect());
+        }
+
+        QuantizedGraph::from_links(vectors, order, &links, 8).unwrap()
     }
 
     proptest! {
@@ -438,7 +473,7 @@ mod tests {
             by_distance in any::<bool>(),
         ) {
             let order = if by_distance { ScoreOrder::Distance } else { ScoreOrder::Product };
-            let graph = map(&values[..values.len() / 8 * 8], 8, order);
+            let graph = build_knn_graph(&values[..values.len() / 8 * 8], 8, order);
             let query = graph.quantizer.encode_query(&values[3..11]);
             let passes = |node: u32| !half || node.is_multiple_of(2);
             let search = |early_stop: Option<EarlyStop>| {
@@ -464,10 +499,10 @@ mod tests {
             let (stats, found) = search(Some(EarlyStop { k, candidates_min, gap_ratio: ratio }));
             assert!(stats.compared <= whole.compared && found.len() >= candidates_min);
             // The search left out only candidates that are beyond the ratio and not among those always examined.
-            let floor =
+            let score_min =
                 query.score_at_gap_ratio(found[k - 1].0, ratio).min(found[candidates_min - 1].0);
             assert!(found.iter().zip(&all).all(|(f, a)| f.0 <= a.0));
-            assert!(half || found.iter().all(|f| f.0 >= floor));
+            assert!(half || found.iter().all(|f| f.0 >= score_min));
         }
     }
 }

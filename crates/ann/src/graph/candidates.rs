@@ -67,11 +67,11 @@ impl CandidateList {
         self.threshold
     }
 
-    /// Drops candidates with a score below `floor`, and ignores them from now on.
+    /// Drops candidates with a score below `score_min`, and ignores them from now on.
     #[inline(always)]
-    pub(crate) fn raise_floor(&mut self, floor: i32) {
-        self.threshold = self.threshold.max(floor.saturating_sub(1));
-        self.drop_last_while(|key| key_score(key) < floor);
+    pub(crate) fn raise_score_min(&mut self, score_min: i32) {
+        self.threshold = self.threshold.max(score_min.saturating_sub(1));
+        self.drop_last_while(|key| key_score(key) < score_min);
     }
 
     #[inline(always)]
