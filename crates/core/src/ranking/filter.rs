@@ -1,5 +1,7 @@
-//! Filters: they drop items that may not be shown. Each source gets one check that combines all filters, and ranking
-//! applies it again to each result.
+//! The filters that drop items which may not be shown.
+//!
+//! Each source gets one check that combines all filters, so that it can skip items while it searches. The pipeline
+//! applies the same check again to whatever the source returns.
 
 use std::cell::{Cell, LazyCell};
 use std::sync::Arc;
@@ -17,7 +19,8 @@ pub trait CandidateFilter {
     /// Returns whether the item may be shown.
     fn is_allowed(&self, index: ItemIndex, item: &ItemMetadata) -> bool;
 
-    /// Returns the same for an [open item](ItemMetadata::open_since), if the filter needs no attribute for that.
+    /// The fast path of [`Self::is_allowed`] for an [open item](ItemMetadata::open_since), which avoids loading the
+    /// item's metadata. Returns `None` if the filter needs the metadata to decide.
     fn is_open_item_allowed(&self, _index: ItemIndex, _published: UnixMillis) -> Option<bool> {
         None
     }
@@ -31,9 +34,11 @@ impl CandidateFilter for UnavailableFilter {
     fn name(&self) -> &'static str {
         "hidden"
     }
+
     fn is_allowed(&self, _: ItemIndex, item: &ItemMetadata) -> bool {
         item.available
     }
+
     fn is_open_item_allowed(&self, _: ItemIndex, _: UnixMillis) -> Option<bool> {
         Some(true)
     }
@@ -47,12 +52,13 @@ pub struct ExpiryFilter {
 }
 
 impl ExpiryFilter {
-    /// Returns the last time of publication that counts as past. The uploader's clock may be ahead.
+    /// Returns the latest time of publication that counts as published. It is a little after `now`, because the
+    /// uploader's clock may be ahead.
     pub fn published_until(self) -> UnixMillis {
         self.now.plus_ms(CLOCK_SKEW_MS_MAX)
     }
 
-    fn is_past(self, time: UnixMillis) -> bool {
+    fn is_published(self, time: UnixMillis) -> bool {
         time <= self.published_until()
     }
 }
@@ -61,12 +67,14 @@ impl CandidateFilter for ExpiryFilter {
     fn name(&self) -> &'static str {
         "expired"
     }
+
     fn is_allowed(&self, _: ItemIndex, item: &ItemMetadata) -> bool {
         item.expires.is_none_or(|at| self.now < at)
-            && item.published.is_none_or(|at| self.is_past(at))
+            && item.published.is_none_or(|at| self.is_published(at))
     }
+
     fn is_open_item_allowed(&self, _: ItemIndex, published: UnixMillis) -> Option<bool> {
-        Some(self.is_past(published))
+        Some(self.is_published(published))
     }
 }
 
@@ -81,9 +89,11 @@ impl CandidateFilter for JurisdictionFilter {
     fn name(&self) -> &'static str {
         "barred"
     }
+
     fn is_allowed(&self, _: ItemIndex, item: &ItemMetadata) -> bool {
         !item.barred_in.iter().any(|barred| is_within(self.location.as_str(), barred.as_str()))
     }
+
     fn is_open_item_allowed(&self, _: ItemIndex, _: UnixMillis) -> Option<bool> {
         Some(true)
     }
@@ -100,28 +110,41 @@ impl CandidateFilter for MinAgeFilter {
     fn name(&self) -> &'static str {
         "age"
     }
+
     fn is_allowed(&self, _: ItemIndex, item: &ItemMetadata) -> bool {
         item.min_age <= self.age
     }
+
     fn is_open_item_allowed(&self, _: ItemIndex, _: UnixMillis) -> Option<bool> {
         Some(true)
     }
 }
 
-/// A set of items that never changes. Clones share it.
+/// An immutable set of items that is cheap to clone.
 #[derive(Debug, Clone, Default)]
 pub struct ItemSet(Arc<[ItemIndex]>);
 
 impl ItemSet {
-    /// Returns whether the set has an item.
+    /// Returns whether the set contains an item.
     #[inline]
     pub fn contains(&self, index: ItemIndex) -> bool {
         self.0.binary_search(&index).is_ok()
     }
 
-    /// Returns the items, ascending.
+    /// Returns whether the set has no items.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Returns the items' indices, ascending.
     pub fn as_slice(&self) -> &[ItemIndex] {
         &self.0
+    }
+
+    /// Iterates over the items' indices, ascending.
+    #[inline]
+    pub fn iter(&self) -> impl Iterator<Item = ItemIndex> {
+        self.0.iter().copied()
     }
 }
 
@@ -134,7 +157,7 @@ impl FromIterator<ItemIndex> for ItemSet {
     }
 }
 
-/// Drops the listed items: items that the user has seen or blocked, or that the app excludes.
+/// Drops a set of items, such as those that the user has seen or blocked, or that the app excludes.
 #[derive(Debug, Clone)]
 pub struct ExcludedItemsFilter {
     /// The reason why the items are dropped. It serves as the filter's name.
@@ -146,40 +169,87 @@ impl CandidateFilter for ExcludedItemsFilter {
     fn name(&self) -> &'static str {
         self.reason
     }
+
     fn is_allowed(&self, index: ItemIndex, _: &ItemMetadata) -> bool {
         !self.indices.contains(index)
     }
+
     fn is_open_item_allowed(&self, index: ItemIndex, _: UnixMillis) -> Option<bool> {
         Some(!self.indices.contains(index))
     }
 }
 
-/// The verdicts that one ranking remembers. An item takes the place of another with the same remainder.
-const KEPT_VERDICTS: usize = 1024;
-
-/// Returns the check of an item by all filters. Most items are checked by several sources, so it remembers its verdicts.
+/// Combines the filters into one check. The check caches its verdicts, because most items are checked by several sources.
 pub(super) fn combine_filters(
     filters: &[Box<dyn CandidateFilter + '_>],
     catalog: &dyn ItemLookup,
 ) -> impl Fn(ItemIndex) -> bool {
-    // An entry is the item's quotient plus 1, followed by one bit for the verdict.
-    let verdicts = vec![Cell::new(0_u32); KEPT_VERDICTS];
+    let cache = VerdictCache::new();
+
     move |index| {
-        let kept = verdicts.get(index as usize % KEPT_VERDICTS);
-        let tag = index / KEPT_VERDICTS as ItemIndex + 1;
-        if let Some(entry) = kept.map(Cell::get).filter(|entry| entry >> 1 == tag) {
-            return entry & 1 == 1;
+        if let Some(is_allowed) = cache.get(index) {
+            return is_allowed;
         }
-        let open_since = catalog.open_since(index);
-        let item = LazyCell::new(|| catalog.metadata(index));
-        let is_allowed = (open_since.is_some() || item.is_some())
-            && filters.iter().all(|filter| {
-                let verdict =
-                    open_since.and_then(|since| filter.is_open_item_allowed(index, since));
-                verdict.unwrap_or_else(|| item.is_some_and(|item| filter.is_allowed(index, item)))
-            });
-        kept.inspect(|kept| kept.set((tag << 1) | u32::from(is_allowed)));
+
+        let is_allowed = passes_filters(filters, catalog, index);
+        cache.insert(index, is_allowed);
         is_allowed
+    }
+}
+
+/// Returns whether an item exists and passes all filters. Its metadata is loaded only if a filter needs it.
+fn passes_filters(
+    filters: &[Box<dyn CandidateFilter + '_>],
+    catalog: &dyn ItemLookup,
+    index: ItemIndex,
+) -> bool {
+    let open_since = catalog.open_since(index);
+    let metadata = LazyCell::new(|| catalog.metadata(index));
+    if open_since.is_none() && metadata.is_none() {
+        return false;
+    }
+
+    filters.iter().all(|filter| {
+        if let Some(published) = open_since
+            && let Some(is_allowed) = filter.is_open_item_allowed(index, published)
+        {
+            return is_allowed;
+        }
+        metadata.is_some_and(|item| filter.is_allowed(index, item))
+    })
+}
+
+/// A direct-mapped cache of the filters' verdicts during one ranking.
+///
+/// The low bits of an item's index choose its slot. The slot stores the remaining bits as a tag, followed by one bit for
+/// the verdict. Tags start at 1, so an empty slot matches no item.
+struct VerdictCache {
+    slots: Vec<Cell<u32>>,
+}
+
+impl VerdictCache {
+    const SLOT_COUNT: u32 = 1024;
+
+    fn new() -> Self {
+        Self { slots: vec![Cell::new(0); Self::SLOT_COUNT as usize] }
+    }
+
+    fn get(&self, index: ItemIndex) -> Option<bool> {
+        let entry = self.slot(index).get();
+        if entry >> 1 == Self::tag(index) { Some(entry & 1 == 1) } else { None }
+    }
+
+    fn insert(&self, index: ItemIndex, is_allowed: bool) {
+        self.slot(index).set((Self::tag(index) << 1) | u32::from(is_allowed));
+    }
+
+    #[expect(clippy::indexing_slicing, reason = "the remainder is below the number of slots")]
+    fn slot(&self, index: ItemIndex) -> &Cell<u32> {
+        &self.slots[(index % Self::SLOT_COUNT) as usize]
+    }
+
+    fn tag(index: ItemIndex) -> u32 {
+        index / Self::SLOT_COUNT + 1
     }
 }
 
@@ -205,7 +275,7 @@ mod tests {
         let filters =
             [Box::new(ExcludedItemsFilter { reason: "blocked", indices: ItemSet::from_iter([7]) })
                 as _];
-        let other = 7 + KEPT_VERDICTS as ItemIndex;
+        let other = 7 + VerdictCache::SLOT_COUNT;
         let verdicts = [other, 7, 7, other, other].map(combine_filters(&filters, &catalog));
         assert_eq!(verdicts, [true, false, false, true, true]);
     }

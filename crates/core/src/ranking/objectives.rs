@@ -5,13 +5,14 @@
 //! max  (1 - c - f) * relevance + f * freshness - c * C_KL(history, slate)
 //! ```
 //! The maximum is taken over slates in which no creator exceeds the limit. `c` and `f` are the weights of calibration
-//! and freshness. Relevance and freshness are means over the places, weighted by `v(r)`. Steck (2018) uses the sum
+//! and freshness. Relevance and freshness are means over the positions, weighted by `v(r)`. Steck (2018) uses the sum
 //! instead. With the mean, a weight has the same effect at every slate length.
 //!
 //! An item's relevance is its score divided by the best score. Its freshness is `2^(-age / half-life)`. The slate is
 //! filled greedily. Nearness, small creators and the debt to an item's creator enter like freshness, each with its own
 //! weight.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::num::NonZeroU64;
 use std::sync::Arc;
@@ -21,11 +22,13 @@ use super::{CategoryDistribution, ItemIndex, ItemLookup, ItemMetadata, RankingPa
 use crate::ids::{Jurisdiction, UnixMillis};
 use crate::policy::Ratio;
 use crate::report::CreatorDebts;
+use crate::time::DAY_MS;
 
-/// The default age at which an item counts half as fresh as a new one: 30 days.
-const HALF_LIFE_MS: NonZeroU64 = NonZeroU64::MIN.saturating_add(30 * 24 * 3_600_000 - 1);
+/// The default age at which an item counts half as fresh as a new one.
+const HALF_LIFE_MS: NonZeroU64 = NonZeroU64::new(30 * DAY_MS as u64).expect("30 days are not zero");
 
-/// The bonus of a full debt, as a multiple of the weight of fair attention. With it, a weight of 0.2 is a good choice.
+/// The bonus for an item whose creator is owed the most exposure, as a multiple of the weight of fair attention. It is
+/// scaled so that a weight of 0.2 is a good choice.
 const DEBT_BONUS: f64 = 1.8;
 
 /// The objectives that an operator sets besides relevance. By default there are none.
@@ -74,8 +77,7 @@ impl Default for SlateObjectives {
 impl SlateObjectives {
     /// Sets the weights of calibration and freshness. Relevance gets the rest. Returns `None` if the two exceed 1.
     pub fn from_weights(calibration: Ratio, freshness: Ratio) -> Option<Self> {
-        let within = calibration.saturating_add(freshness) <= Ratio::ONE;
-        within.then(|| Self { calibration, freshness, ..Self::default() })
+        Self { calibration, freshness, ..Self::default() }.check_weights()
     }
 
     /// Sets the weights of nearness and of small creators. Returns `None` if all weights together exceed 1.
@@ -89,10 +91,13 @@ impl SlateObjectives {
     }
 
     fn check_weights(self) -> Option<Self> {
-        let total = [self.freshness, self.nearness, self.small_creators, self.fair_attention]
-            .into_iter()
-            .fold(self.calibration, Ratio::saturating_add);
-        (total <= Ratio::ONE).then_some(self)
+        let total = self
+            .calibration
+            .saturating_add(self.freshness)
+            .saturating_add(self.nearness)
+            .saturating_add(self.small_creators)
+            .saturating_add(self.fair_attention);
+        if total <= Ratio::ONE { Some(self) } else { None }
     }
 
     /// Returns whether fair attention has a weight.
@@ -117,7 +122,7 @@ impl SlateObjectives {
     }
 
     /// Limits the share of a slate's items by one creator. At least one item per creator is always allowed. The limit
-    /// gives way to the packs' minimums, and to a full slate.
+    /// is exceeded if the slate would otherwise miss a minimum of the policy packs, or stay short.
     #[must_use]
     pub fn with_creator_share_max(self, creator_share_max: Ratio) -> Self {
         Self { creator_share_max, ..self }
@@ -135,7 +140,7 @@ pub struct ObjectiveContext {
     pub now: UnixMillis,
     /// The user's location. Without one, nearness doesn't count.
     pub location: Option<Jurisdiction>,
-    /// The row's debts to creators. Without them, fair attention doesn't count.
+    /// The exposure that the row owes to creators. Without it, fair attention doesn't count.
     pub creator_debts: Option<Arc<CreatorDebts>>,
 }
 
@@ -164,27 +169,35 @@ impl ObjectiveContext {
 
     /// Adds the objectives that counted to the weights of the sources. Both the input and the result sum to 1. A
     /// limit has no weight, so it is listed with 0.
-    pub(super) fn main_parameters(&self, sources: Vec<RankingParameter>) -> Vec<RankingParameter> {
-        if sources.is_empty() || !(self.has_weights() || self.has_creator_limit()) {
-            return sources;
+    pub(super) fn main_parameters(
+        &self,
+        mut parameters: Vec<RankingParameter>,
+    ) -> Vec<RankingParameter> {
+        if parameters.is_empty() || !(self.has_weights() || self.has_creator_limit()) {
+            return parameters;
         }
-        let scaled = |w: RankingParameter| RankingParameter {
-            weight: w.weight * self.relevance_weight() as f32,
-            ..w
-        };
-        let mut parameters: Vec<RankingParameter> = sources.into_iter().map(scaled).collect();
-        let objective = |source, weight: Ratio| RankingParameter { source, weight: weight.get() };
-        let weighed = [
-            objective("calibration", self.calibration_weight()),
-            objective("freshness", self.objectives.freshness),
-            objective("nearness", self.nearness_weight()),
-            objective("small_creators", self.objectives.small_creators),
-            objective("fair_attention", self.fair_attention_weight()),
-        ];
-        parameters.extend(weighed.into_iter().filter(|objective| objective.weight > 0.0));
+
+        let relevance_weight = self.relevance_weight() as f32;
+        for parameter in &mut parameters {
+            parameter.weight *= relevance_weight;
+        }
+
+        for (source, weight) in [
+            ("calibration", self.calibration_weight()),
+            ("freshness", self.objectives.freshness),
+            ("nearness", self.nearness_weight()),
+            ("small_creators", self.objectives.small_creators),
+            ("fair_attention", self.fair_attention_weight()),
+        ] {
+            if weight.get() > 0.0 {
+                parameters.push(RankingParameter { source, weight: weight.get() });
+            }
+        }
         parameters.sort_by(|a, b| b.weight.total_cmp(&a.weight));
-        let limit = objective("creator_share_max", Ratio::ZERO);
-        parameters.extend(self.has_creator_limit().then_some(limit));
+
+        if self.has_creator_limit() {
+            parameters.push(RankingParameter { source: "creator_share_max", weight: 0.0 });
+        }
         parameters
     }
 
@@ -199,32 +212,59 @@ impl ObjectiveContext {
 
     /// Returns the weighted sum of an item's freshness, its nearness, the smallness of its creator, and the debt to it.
     fn item_bonus(&self, catalog: &dyn ItemLookup, item: &ItemMetadata) -> f64 {
-        let smallness = item
-            .creator
-            .as_deref()
-            .map_or(0.0, |name| (catalog.count_creator_items(name).max(1) as f64).sqrt().recip());
-        let debts = self.creator_debts.as_ref().zip(item.creator.as_deref());
-        let debt = debts.map_or(0.0, |(debts, creator)| debts.find_debt(creator));
-        f64::from(self.objectives.freshness.get()) * self.item_freshness(item.published)
-            + f64::from(self.nearness_weight().get()) * self.item_nearness(item).unwrap_or_default()
+        let freshness = self.item_freshness(item);
+        let nearness = self.item_nearness(item).unwrap_or(0.0);
+
+        let creator = item.creator.as_deref();
+        let smallness = match creator {
+            Some(creator) => (catalog.count_creator_items(creator).max(1) as f64).sqrt().recip(),
+            None => 0.0,
+        };
+        let debt = match (&self.creator_debts, creator) {
+            (Some(debts), Some(creator)) => debts.find_debt(creator),
+            _ => 0.0,
+        };
+
+        f64::from(self.objectives.freshness.get()) * freshness
+            + f64::from(self.nearness_weight().get()) * nearness
             + f64::from(self.objectives.small_creators.get()) * smallness
             + f64::from(self.objectives.fair_attention.get()) * DEBT_BONUS * debt
     }
 
-    /// Returns the share of the location's levels that hold the item's origin. In `EU-DE`, `EU-FR` has 1/2.
+    /// Returns the share of the levels of the user's location that also contain the item's origin, if both are known.
+    ///
+    /// For example, for a user in `EU-DE`, an item from `EU-FR` shares one of two levels and has the nearness 0.5.
     fn item_nearness(&self, item: &ItemMetadata) -> Option<f64> {
         let location = self.location.as_ref()?.to_canonical();
         let origin = item.origin.as_ref()?.parse::<Jurisdiction>().ok()?.to_canonical();
-        let shared =
-            location.prefixes().filter(|level| origin.prefixes().any(|other| other == *level));
-        Some(shared.count() as f64 / location.prefixes().count() as f64)
+
+        let shared_levels = location
+            .prefixes()
+            .filter(|level| origin.prefixes().any(|other| other == *level))
+            .count();
+        Some(shared_levels as f64 / location.prefixes().count() as f64)
     }
 
     /// Returns the freshness from 0 to 1. It is 0 for an item of unknown age.
-    fn item_freshness(&self, published: Option<UnixMillis>) -> f64 {
-        let age = |at: UnixMillis| self.now.0.saturating_sub(at.0).max(0) as f64;
-        let half_life = self.objectives.half_life_ms.get() as f64;
-        published.map_or(0.0, |at| (-age(at) / half_life).exp2())
+    fn item_freshness(&self, item: &ItemMetadata) -> f64 {
+        let Some(published) = item.published else { return 0.0 };
+
+        let age_ms = self.now.0.saturating_sub(published.0).max(0) as f64;
+        let half_life_ms = self.objectives.half_life_ms.get() as f64;
+        (-age_ms / half_life_ms).exp2()
+    }
+
+    fn extract_features<'a>(
+        &self,
+        catalog: &'a dyn ItemLookup,
+        index: ItemIndex,
+    ) -> ItemFeatures<'a> {
+        let metadata = catalog.metadata(index);
+        ItemFeatures {
+            categories: self.target_distribution.item_categories(catalog, index),
+            bonus: metadata.map_or(0.0, |item| self.item_bonus(catalog, item)),
+            creator: metadata.and_then(|item| item.creator.as_deref()),
+        }
     }
 }
 
@@ -266,71 +306,86 @@ impl<'a> ObjectiveScorer<'a> {
         limit: usize,
         context: &'a ObjectiveContext,
     ) -> Self {
-        let looked_at =
-            if context.has_weights() || context.has_creator_limit() { ranked } else { &[] };
-        let features = |index: ItemIndex| {
-            let metadata = catalog.metadata(index);
-            ItemFeatures {
-                categories: context.target_distribution.item_categories(catalog, index),
-                bonus: metadata.map_or(0.0, |item| context.item_bonus(catalog, item)),
-                creator: metadata.and_then(|item| item.creator.as_deref()),
-            }
+        let features = if context.has_weights() || context.has_creator_limit() {
+            ranked
+                .iter()
+                .map(|&(index, _)| (index, context.extract_features(catalog, index)))
+                .collect()
+        } else {
+            BTreeMap::new()
         };
+        let score_max = ranked.first().map_or(1.0, |(_, score)| score.max(f32::MIN_POSITIVE));
+
         Self {
             context,
-            features: looked_at.iter().map(|(index, _)| (*index, features(*index))).collect(),
-            score_max: ranked.first().map_or(1.0, |(_, score)| score.max(f32::MIN_POSITIVE)).into(),
+            features,
+            score_max: f64::from(score_max),
             creator_items_max: context.objectives.creator_share_max.floor_count(limit).max(1),
         }
     }
 
-    /// Returns the sets of objectives to build slates with. The largest set comes first.
+    /// Returns the sets of objectives to build slates with. The largest set comes first, and the empty set last.
     pub(super) fn objective_variants(&self) -> Vec<ActiveObjectives> {
-        let all = self.context.has_weights().then_some(ActiveObjectives::All);
-        let creators = self.context.has_creator_limit().then_some(ActiveObjectives::Creators);
-        all.into_iter().chain(creators).chain([ActiveObjectives::Nothing]).collect()
+        let mut variants = Vec::new();
+        if self.context.has_weights() {
+            variants.push(ActiveObjectives::All);
+        }
+        if self.context.has_creator_limit() {
+            variants.push(ActiveObjectives::Creators);
+        }
+        variants.push(ActiveObjectives::Nothing);
+        variants
     }
 
-    /// Returns whether the slate `items` meets the objectives better than the slate `other`.
+    /// Returns whether the slate `items` meets the objectives better than the slate `other`. The limit for each creator
+    /// comes before the weighted objectives.
     pub(super) fn is_better(&self, items: &[(ItemIndex, f32)], other: &[(ItemIndex, f32)]) -> bool {
-        let excess = self.creator_excess(items).cmp(&self.creator_excess(other));
-        excess.then(self.objective_value(other).total_cmp(&self.objective_value(items))).is_lt()
+        match self.creator_excess(items).cmp(&self.creator_excess(other)) {
+            Ordering::Less => true,
+            Ordering::Equal => {
+                self.objective_value(items).total_cmp(&self.objective_value(other)).is_gt()
+            }
+            Ordering::Greater => false,
+        }
     }
 
     /// Returns the value of the objective function for a finished slate.
     fn objective_value(&self, items: &[(ItemIndex, f32)]) -> f64 {
         let mut calibration = CalibrationState::new(&self.context.target_distribution);
-        let mut value = 0.0;
-        let mut weight = 0.0;
-        for ((index, score), place) in items.iter().zip(1..) {
-            calibration.add_item(&self.item_features(*index).categories);
-            value += position_weight(place) * self.item_value(*index, *score);
-            weight += position_weight(place);
+        let mut value_sum = 0.0;
+        let mut weight_sum = 0.0;
+        for (position, &(index, score)) in (1..).zip(items) {
+            let weight = position_weight(position);
+            calibration.add_item(&self.item_features(index).categories);
+            value_sum += weight * self.item_value(index, score);
+            weight_sum += weight;
         }
-        let mean = if weight > 0.0 { value / weight } else { 0.0 };
+
+        let mean = if weight_sum > 0.0 { value_sum / weight_sum } else { 0.0 };
         mean - f64::from(self.context.calibration_weight().get()) * calibration.divergence()
     }
 
     /// Returns the number of items above the limits of their creators.
     fn creator_excess(&self, items: &[(ItemIndex, f32)]) -> usize {
         let mut creators = CreatorCounts::default();
-        for (index, _) in items {
-            creators.add_creator(self.item_features(*index).creator);
+        for &(index, _) in items {
+            creators.add_item(self.item_features(index));
         }
-        let over = |items: &usize| items.saturating_sub(self.creator_items_max);
-        creators.0.values().map(over).sum()
+        creators.count_excess(self.creator_items_max)
     }
 
-    /// Returns the value of an item without calibration. It is the same at every place.
+    /// Returns the value of an item without calibration. It is the same at every position.
     fn item_value(&self, index: ItemIndex, score: f32) -> f64 {
         let relevance = self.context.relevance_weight() * f64::from(score) / self.score_max;
         relevance + self.item_features(index).bonus
     }
 
+    /// Returns an item's features. They are empty if no objective is set, because none were extracted then.
     fn item_features(&self, index: ItemIndex) -> &ItemFeatures<'a> {
-        static UNKNOWN: ItemFeatures<'static> =
+        static EMPTY: ItemFeatures<'static> =
             ItemFeatures { categories: Vec::new(), bonus: 0.0, creator: None };
-        self.features.get(&index).unwrap_or(&UNKNOWN)
+
+        self.features.get(&index).unwrap_or(&EMPTY)
     }
 }
 
@@ -339,17 +394,26 @@ impl<'a> ObjectiveScorer<'a> {
 struct CreatorCounts<'a>(BTreeMap<&'a str, usize>);
 
 impl<'a> CreatorCounts<'a> {
-    fn add_creator(&mut self, creator: Option<&'a str>) {
-        if let Some(creator) = creator {
+    fn add_item(&mut self, item: &ItemFeatures<'a>) {
+        if let Some(creator) = item.creator {
             *self.0.entry(creator).or_default() += 1;
         }
+    }
+
+    fn count_items(&self, creator: &str) -> usize {
+        self.0.get(creator).copied().unwrap_or(0)
+    }
+
+    /// Returns the number of items beyond the first `items_max` of each creator.
+    fn count_excess(&self, items_max: usize) -> usize {
+        self.0.values().map(|count| count.saturating_sub(items_max)).sum()
     }
 }
 
 /// A slate under construction, as the objectives see it.
 #[derive(Debug)]
 pub(super) struct PartialSlate<'a> {
-    objective_scorer: &'a ObjectiveScorer<'a>,
+    scorer: &'a ObjectiveScorer<'a>,
     active_objectives: ActiveObjectives,
     calibration: CalibrationState,
     creators: CreatorCounts<'a>,
@@ -357,31 +421,33 @@ pub(super) struct PartialSlate<'a> {
 
 impl<'a> PartialSlate<'a> {
     pub(super) fn new(
-        objective_scorer: &'a ObjectiveScorer<'a>,
+        scorer: &'a ObjectiveScorer<'a>,
         active_objectives: ActiveObjectives,
     ) -> Self {
-        let calibration = CalibrationState::new(&objective_scorer.context.target_distribution);
         Self {
-            objective_scorer,
+            scorer,
             active_objectives,
-            calibration,
+            calibration: CalibrationState::new(&scorer.context.target_distribution),
             creators: CreatorCounts::default(),
         }
     }
 
     pub(super) fn add_item(&mut self, index: ItemIndex) {
-        let features = self.objective_scorer.item_features(index);
+        let features = self.scorer.item_features(index);
         self.calibration.add_item(&features.categories);
-        self.creators.add_creator(features.creator);
+        self.creators.add_item(features);
     }
 
-    /// Returns the value of an item at the next place, or `None` if only relevance counts.
+    /// Returns the value of an item at the next position, or `None` if only relevance counts.
     pub(super) fn marginal_value(&self, index: ItemIndex, score: f32) -> Option<f64> {
-        let scorer = self.objective_scorer;
-        let gain = || self.calibration.calibration_gain(&scorer.item_features(index).categories);
-        let calibration = f64::from(scorer.context.calibration_weight().get());
-        let value = || scorer.item_value(index, score) + calibration * gain();
-        (self.active_objectives == ActiveObjectives::All).then(value)
+        if self.active_objectives != ActiveObjectives::All {
+            return None;
+        }
+
+        let categories = &self.scorer.item_features(index).categories;
+        let calibration_gain = self.calibration.calibration_gain(categories);
+        let calibration_weight = f64::from(self.scorer.context.calibration_weight().get());
+        Some(self.scorer.item_value(index, score) + calibration_weight * calibration_gain)
     }
 
     /// Returns whether the item's creator is still below the limit.
@@ -389,8 +455,10 @@ impl<'a> PartialSlate<'a> {
         if self.active_objectives == ActiveObjectives::Nothing {
             return true;
         }
-        let taken = |creator| self.creators.0.get(creator).copied().unwrap_or_default();
-        let creator = self.objective_scorer.item_features(index).creator;
-        creator.is_none_or(|creator| taken(creator) < self.objective_scorer.creator_items_max)
+
+        match self.scorer.item_features(index).creator {
+            Some(creator) => self.creators.count_items(creator) < self.scorer.creator_items_max,
+            None => true,
+        }
     }
 }

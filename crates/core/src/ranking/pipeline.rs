@@ -1,23 +1,27 @@
-//! The ranking pipeline: all stages of a recommendation, in order.
+//! The ranking pipeline: retrieval, filtering, scoring and the composition of the slate, in that order.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::constraints::is_from_place;
 use super::filter::combine_filters;
 use super::grouping::{ItemGrouping, SlateGroups};
 use super::pins::{append_later_pins, list_later_pins, place_pins};
 use super::selection::{SlateSelection, select_slate};
+use super::slate::to_indices;
 use super::{
     Candidate, CandidateFilter, CandidateScorer, CandidateSource, CandidateTable, ExplorationDraw,
     ExplorationOptions, ItemFilter, ItemIndex, ItemLookup, ObjectiveContext, PinnedItem,
     RankingParameter, SlateConstraints, SourceError, SourceScore, UnmetConstraint,
 };
+use crate::ids::UnixMillis;
 use crate::policy::SignalSet;
-use crate::ranking::constraints::is_from_place;
 
 /// The number of candidates requested from each source per item of the slate.
 const OVERSAMPLE: usize = 4;
 /// The fewest candidates requested from each source.
 const CANDIDATES_MIN: usize = 100;
+/// The share of an item's score that a source must contribute to be named as a reason.
+const REASON_SHARE_MIN: f32 = 0.05;
 
 /// The parameters of a ranking, from the decision and the request.
 #[derive(Debug, Clone, PartialEq)]
@@ -26,28 +30,28 @@ pub struct RankingRequest {
     pub granted_signals: SignalSet,
     /// The number of items wanted.
     pub limit: usize,
-    /// The minimums that the packs ask for.
+    /// The minimums that the policy packs require.
     pub constraints: SlateConstraints,
     /// The objectives besides relevance.
     pub objectives: ObjectiveContext,
-    /// The options for random new items.
+    /// The options for exploration, which shows new items at random.
     pub exploration: ExplorationOptions,
-    /// The items with fixed places. A slate with pins is not explored.
+    /// The items with fixed positions. A slate with pins is not explored.
     pub pins: Vec<PinnedItem>,
 }
 
 impl RankingRequest {
-    /// Returns the most candidates of one source, and the length of the shortlist.
+    /// Returns the number of candidates to retrieve from one source. It is also the length of the shortlist.
     pub(super) fn candidates_max(&self) -> usize {
         self.limit.saturating_mul(OVERSAMPLE).max(CANDIDATES_MIN)
     }
 }
 
-/// The items that sources have brought, each with its source's score.
+/// The items that sources have retrieved, each with its source's score. An item can appear once for each source.
 type FoundItems = Vec<(ItemIndex, SourceScore)>;
 
-/// The scores of a slate's items, by index.
-type CandidateMap = BTreeMap<ItemIndex, Vec<SourceScore>>;
+/// The source scores of each item of a slate.
+type ScoresByItem = BTreeMap<ItemIndex, Vec<SourceScore>>;
 
 /// The error of a source that failed.
 pub type SourceFailure = SourceError;
@@ -55,7 +59,7 @@ pub type SourceFailure = SourceError;
 /// An item of the result, with its score and the explanation.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ScoredItem {
-    /// The item.
+    /// The item's index.
     pub index: ItemIndex,
     /// The sum of the contributions.
     pub score: f32,
@@ -64,9 +68,9 @@ pub struct ScoredItem {
 }
 
 impl ScoredItem {
-    /// Returns whether a contribution is a reason for an item with this score. That takes a twentieth of it.
+    /// Returns whether a contribution is large enough to be named as a reason for an item with this score.
     pub fn is_reason(contribution: f32, score: f32) -> bool {
-        contribution >= 0.05 * score
+        contribution >= REASON_SHARE_MIN * score
     }
 }
 
@@ -84,7 +88,8 @@ pub struct RankingResult {
     pub failures: Vec<SourceFailure>,
     /// The minimums that the slate misses.
     pub unmet_constraints: Vec<UnmetConstraint>,
-    /// The items drawn at random, with their probabilities. This stays in the home domain and is in no answer.
+    /// The items drawn at random, with their probabilities. They are logged in the home domain, and never sent
+    /// to the caller.
     pub explored_items: Vec<ExplorationDraw>,
     /// Whether further items pass the filters.
     pub has_more: bool,
@@ -92,12 +97,22 @@ pub struct RankingResult {
     pub spare_count: usize,
 }
 
+impl RankingResult {
+    /// Returns `time`, or the time at which the first of the items expires if that is earlier.
+    pub fn cap_at_first_expiry(&self, catalog: &dyn ItemLookup, time: UnixMillis) -> UnixMillis {
+        self.items
+            .iter()
+            .filter_map(|item| catalog.metadata(item.index)?.expires)
+            .fold(time, UnixMillis::min)
+    }
+}
+
 /// Ranks items and composes a slate.
 ///
-/// 1. Each source whose signals are granted brings candidates, and the filters drop some.
-/// 2. Each source also scores the candidates that other sources brought. An expensive one scores only the best.
+/// 1. Each source whose signals are granted retrieves candidates, and the filters drop some.
+/// 2. Each source also scores the candidates that the others retrieved. An expensive source scores only the best.
 /// 3. The scorer combines the scores, and the slate is composed from the best candidates.
-/// 4. The sources that only order score the slate's items.
+/// 4. The sources that only reorder score the slate's items.
 pub fn rank_items(
     request: &RankingRequest,
     sources: &[Box<dyn CandidateSource + '_>],
@@ -108,7 +123,7 @@ pub fn rank_items(
     rank_grouped_items(request, sources, filters, scorer, catalog, None)
 }
 
-/// Does what [`rank_items`] does. With a grouping, the slate has one item of each group, besides its pins.
+/// Like [`rank_items`], but with a grouping the slate has at most one item of each group, apart from its pins.
 pub fn rank_grouped_items(
     request: &RankingRequest,
     sources: &[Box<dyn CandidateSource + '_>],
@@ -117,28 +132,21 @@ pub fn rank_grouped_items(
     catalog: &dyn ItemLookup,
     grouping: Option<&dyn ItemGrouping>,
 ) -> RankingResult {
-    let keep = combine_filters(filters, catalog);
-    let groups = grouping.map(|grouping| SlateGroups::new(grouping, &request.pins, &keep));
+    let is_allowed = combine_filters(filters, catalog);
+    let groups = grouping.map(|grouping| SlateGroups::new(grouping, &request.pins, &is_allowed));
+    let sources = select_granted(request, sources);
+    let later_pins = list_later_pins(request, &is_allowed);
+
     let context = RankingContext {
         request,
-        sources: select_granted(request, sources),
-        scorer,
-        shelf: catalog,
-        keep: &keep,
+        sources: &sources,
+        catalog,
+        is_allowed: &is_allowed,
         groups: groups.as_ref(),
+        later_pins: &later_pins,
     };
-    let queried_sources = context.sources.iter().map(|source| source.name()).collect();
-    let later_pins = list_later_pins(request, &keep);
-    let count_kept = |name: &str, most| scorer.count_candidates(name, most);
-    let eligible = EligibleItems { keep: &keep, later_pins: &later_pins, groups: context.groups };
-    let (table, failures) =
-        score_candidates(request, &context.sources, &count_kept, eligible, catalog);
-    build_result(
-        &context,
-        table,
-        &later_pins,
-        RankingResult { queried_sources, failures, ..Default::default() },
-    )
+    let (table, failures) = context.retrieve_candidates(Some(scorer));
+    context.build_result(scorer, table, failures)
 }
 
 /// Returns the candidates that [`rank_items`] would choose from, each with the scores of all sources.
@@ -148,311 +156,393 @@ pub fn collect_scores(
     filters: &[Box<dyn CandidateFilter + '_>],
     catalog: &dyn ItemLookup,
 ) -> Vec<Candidate> {
-    let keep = combine_filters(filters, catalog);
+    let is_allowed = combine_filters(filters, catalog);
     let sources = select_granted(request, sources);
-    let eligible = EligibleItems { keep: &keep, later_pins: &[], groups: None };
-    let (mut table, _) = score_candidates(request, &sources, &|_, most| most, eligible, catalog);
+
+    let context = RankingContext {
+        request,
+        sources: &sources,
+        catalog,
+        is_allowed: &is_allowed,
+        groups: None,
+        later_pins: &[],
+    };
+    let (mut table, _failures) = context.retrieve_candidates(None);
     table.replace_bounds(&sources);
-    let to_candidate =
-        |&index| Candidate { index, source_scores: table.list_scores(index).collect() };
-    table.indices().iter().map(to_candidate).collect()
+
+    table
+        .indices()
+        .iter()
+        .map(|&index| Candidate { index, source_scores: table.list_scores(index).collect() })
+        .collect()
 }
 
+/// Returns the sources whose signals are all granted.
 fn select_granted<'a>(
     request: &RankingRequest,
     sources: &'a [Box<dyn CandidateSource + 'a>],
 ) -> Vec<&'a dyn CandidateSource> {
-    let all = sources.iter().map(|source| &**source);
-    all.filter(|source| source.required_signals().is_subset(request.granted_signals)).collect()
+    sources
+        .iter()
+        .map(Box::as_ref)
+        .filter(|source| source.required_signals().is_subset(request.granted_signals))
+        .collect()
 }
 
-/// The items that may be candidates: those that `keep` accepts, except the pins of later pages.
-struct EligibleItems<'a> {
-    keep: &'a dyn Fn(ItemIndex) -> bool,
-    later_pins: &'a [ItemIndex],
-    groups: Option<&'a SlateGroups<'a>>,
-}
-
-/// Returns the scored candidates without the pins of later pages, and the errors of the sources that could not answer.
-fn score_candidates(
-    request: &RankingRequest,
-    sources: &[&dyn CandidateSource],
-    count_kept: &dyn Fn(&str, usize) -> usize,
-    EligibleItems { keep, later_pins, groups }: EligibleItems<'_>,
-    catalog: &dyn ItemLookup,
-) -> (CandidateTable, Vec<SourceFailure>) {
-    let choosing: Vec<_> =
-        sources.iter().copied().filter(|source| !source.only_reorders()).collect();
-    let wanted = request.candidates_max();
-    let mut candidates = FoundItems::with_capacity(choosing.len() * CANDIDATES_MIN / 2);
-    let failures = collect_candidates(
-        &choosing,
-        SourceQuota { most: wanted, count_kept, groups },
-        keep,
-        None,
-        &mut candidates,
-    );
-    backfill_origin(request, &choosing, catalog, keep, groups, &mut candidates);
-    candidates.retain(|(index, _)| !later_pins.contains(index));
-    (CandidateTable::new(&candidates, &choosing), failures)
-}
-
-/// The number of candidates that one source may add. A minor source adds fewer than `most`.
-struct SourceQuota<'a> {
-    most: usize,
-    count_kept: &'a dyn Fn(&str, usize) -> usize,
-    /// Each group counts once.
-    groups: Option<&'a SlateGroups<'a>>,
-}
-
-/// Asks the sources for candidates and adds them to `candidates`. Returns the errors of those that could not answer.
-fn collect_candidates(
-    sources: &[&dyn CandidateSource],
-    SourceQuota { most, count_kept, groups }: SourceQuota<'_>,
-    keep: &dyn Fn(ItemIndex) -> bool,
-    mut passing_items: Option<BTreeSet<ItemIndex>>,
-    candidates: &mut FoundItems,
-) -> Vec<SourceFailure> {
-    let mut failures = Vec::new();
-    for source in sources {
-        let kept = count_kept(source.name(), most);
-        let wanted = if source.searches_all_items() { most.max(kept) } else { kept };
-        let filter = ItemFilter::new(keep).with_passing_items(passing_items.as_ref());
-        let mut found = match source.find_candidates(wanted, &filter) {
-            Ok(found) => found,
-            Err(failure) => {
-                failures.push(failure);
-                continue;
-            }
-        };
-        // The check is repeated here, so a source that ignores the filter can't bypass it.
-        found.retain(|(index, _)| keep(*index));
-        if source.searches_all_items() && found.len() < wanted {
-            passing_items = Some(found.iter().map(|(index, _)| *index).collect());
-        }
-        if let Some(groups) = groups {
-            found = groups.offer_candidates(*source, found, kept, keep).unwrap_or_else(|failure| {
-                failures.push(failure);
-                Vec::new()
-            });
-        }
-        candidates.extend(found.into_iter().take(kept));
-    }
-    failures
-}
-
-/// Asks the sources again for items from one place only. This happens if the packs set a quota for it and too few
-/// candidates come from there. It ignores errors, since the first call has reported them.
-fn backfill_origin(
-    request: &RankingRequest,
-    sources: &[&dyn CandidateSource],
-    catalog: &dyn ItemLookup,
-    keep: &dyn Fn(ItemIndex) -> bool,
-    groups: Option<&SlateGroups<'_>>,
-    candidates: &mut FoundItems,
-) {
-    for (place, share) in &request.constraints.origin_quotas.0 {
-        let wanted = share.ceil_count(request.limit);
-        let local = |index: ItemIndex| is_from_place(catalog, index, place);
-        let indices = candidates.iter().map(|(index, _)| *index);
-        let mut local_items: BTreeSet<_> = indices.filter(|index| local(*index)).collect();
-        if let Some(mut admit) = groups.map(|groups| groups.admit_once(&[])) {
-            local_items.retain(|index| admit(*index));
-        }
-        // To find rare items, sources search much of the catalog. So don't ask if it has no more of them.
-        if local_items.len() < wanted.min(catalog.origin_items_max(place)) {
-            let _ = collect_candidates(
-                sources,
-                SourceQuota { most: wanted, count_kept: &|_, most| most, groups },
-                &|index| local(index) && keep(index),
-                None,
-                candidates,
-            );
-        }
-    }
-}
-
-/// Adds the missing scores of an item, from the sources that did not bring it.
-fn score_with_all_sources(
-    sources: &[&dyn CandidateSource],
-    index: ItemIndex,
-    scores: &mut Vec<SourceScore>,
-) {
-    for source in sources {
-        let name = source.name();
-        if scores.iter().all(|score| score.source != name) {
-            scores.extend(source.score(index));
-        }
-    }
-}
-
-/// The inputs of the last stages.
+/// The inputs that all stages of one ranking share.
 struct RankingContext<'a> {
     request: &'a RankingRequest,
-    sources: Vec<&'a dyn CandidateSource>,
-    scorer: &'a dyn CandidateScorer,
-    shelf: &'a dyn ItemLookup,
-    keep: &'a dyn Fn(ItemIndex) -> bool,
+    /// The sources whose signals are granted.
+    sources: &'a [&'a dyn CandidateSource],
+    catalog: &'a dyn ItemLookup,
+    /// All filters, combined into one check.
+    is_allowed: &'a dyn Fn(ItemIndex) -> bool,
     groups: Option<&'a SlateGroups<'a>>,
-}
-
-fn build_result(
-    context: &RankingContext<'_>,
-    table: CandidateTable,
-    later_pins: &[ItemIndex],
-    mut result: RankingResult,
-) -> RankingResult {
-    let RankingContext { request, shelf: catalog, .. } = context;
-    let SlateSelection { slate, tables, candidate_count } =
-        select_slate(request, table, &context.sources, context.scorer, *catalog, context.groups);
-    let mut indices: Vec<ItemIndex> = slate.items.iter().map(|(index, _)| *index).collect();
-    let mut candidates = CandidateMap::new();
-    for index in &indices {
-        let mut scores = Vec::with_capacity(context.sources.len());
-        for table in &tables {
-            scores.extend(table.list_scores(*index));
-        }
-        candidates.insert(*index, scores);
-    }
-    result.items.reserve(indices.len());
-    result.spare_count = candidate_count.saturating_sub(indices.len());
-    result.has_more = result.spare_count > 0;
-    result.failures.extend(context.order_slate(&mut indices, &mut candidates));
-    let mut pinned = place_pins(request, *catalog, context.keep, &mut indices);
-    pinned.extend(append_later_pins(later_pins, request.limit, &mut indices));
-    result.has_more |= candidates.keys().chain(later_pins).any(|index| !indices.contains(index));
-    if pinned.is_empty() && later_pins.is_empty() {
-        let mut admit_once = context.groups.map(|groups| groups.admit_once(&indices));
-        result.explored_items = request.exploration.explore_slate(
-            *catalog,
-            &request.constraints,
-            &mut |index| {
-                admit_once.as_mut().map_or_else(|| (context.keep)(index), |admit| admit(index))
-            },
-            &mut indices,
-        );
-    }
-    result.unmet_constraints = if result.explored_items.is_empty() && pinned.is_empty() {
-        slate.unmet_constraints
-    } else {
-        request.constraints.find_unmet(*catalog, &indices)
-    };
-    let by_chance: BTreeSet<ItemIndex> =
-        result.explored_items.iter().map(|item| item.index).collect();
-    for index in indices {
-        let mut scores = candidates.remove(&index).unwrap_or_default();
-        if by_chance.contains(&index) {
-            score_with_all_sources(&context.sources, index, &mut scores);
-            scores.push(ExplorationOptions::source_score());
-        }
-        let mut item = context.explain_candidate(Candidate { index, source_scores: scores });
-        if pinned.contains(&index) {
-            item.contributions.insert(0, (PinnedItem::source_score(), 0.0));
-        }
-        result.items.push(item);
-    }
-    result.main_parameters = main_parameters(context, &result);
-    result
+    /// The items that are pinned to a later page, and so must not be candidates for this one.
+    later_pins: &'a [ItemIndex],
 }
 
 impl RankingContext<'_> {
-    /// Adds the scores of the sources that only order. Each item then moves by as many places as they change its rank, so
-    /// an order that objectives made stays where these sources say nothing.
-    fn order_slate(
+    /// Returns the candidates with their source scores, and the errors of the sources that could not answer.
+    ///
+    /// A scorer adjusts the number of candidates of each source. Without one, all sources get the same number.
+    fn retrieve_candidates(
         &self,
+        scorer: Option<&dyn CandidateScorer>,
+    ) -> (CandidateTable, Vec<SourceFailure>) {
+        let sources: Vec<_> =
+            self.sources.iter().copied().filter(|source| !source.only_reorders()).collect();
+        let mut candidates = FoundItems::with_capacity(sources.len() * CANDIDATES_MIN / 2);
+
+        let search = CandidateSearch {
+            count: self.request.candidates_max(),
+            scorer,
+            is_allowed: self.is_allowed,
+            passing_items: None,
+            groups: self.groups,
+        };
+        let failures = search.run(&sources, &mut candidates);
+
+        self.backfill_origin_quotas(&sources, &mut candidates);
+        candidates.retain(|(index, _)| !self.later_pins.contains(index));
+
+        (CandidateTable::new(&candidates, &sources), failures)
+    }
+
+    /// Searches again for items from each place that has a quota and too few candidates to fill it.
+    fn backfill_origin_quotas(
+        &self,
+        sources: &[&dyn CandidateSource],
+        candidates: &mut FoundItems,
+    ) {
+        for (place, share) in &self.request.constraints.origin_quotas.0 {
+            let wanted = share.ceil_count(self.request.limit);
+
+            let mut local_items: BTreeSet<_> = candidates
+                .iter()
+                .map(|(index, _)| *index)
+                .filter(|&index| is_from_place(self.catalog, index, place))
+                .collect();
+            if let Some(groups) = self.groups {
+                let mut admit = groups.admit_once(&[]);
+                local_items.retain(|&index| admit(index));
+            }
+
+            // A search for rare items scans much of the catalog, so skip it if the catalog has no more of them.
+            if local_items.len() >= wanted.min(self.catalog.origin_items_max(place)) {
+                continue;
+            }
+
+            let search = CandidateSearch {
+                count: wanted,
+                scorer: None,
+                is_allowed: &|index| {
+                    is_from_place(self.catalog, index, place) && (self.is_allowed)(index)
+                },
+                passing_items: None,
+                groups: self.groups,
+            };
+            // The first search has already reported the sources that fail.
+            let _ = search.run(sources, candidates);
+        }
+    }
+
+    /// Selects the slate, applies reordering, pins and exploration to it, and explains each item.
+    fn build_result(
+        &self,
+        scorer: &dyn CandidateScorer,
+        table: CandidateTable,
+        mut failures: Vec<SourceFailure>,
+    ) -> RankingResult {
+        let request = self.request;
+        let SlateSelection { slate, tables, candidate_count } =
+            select_slate(request, table, self.sources, scorer, self.catalog, self.groups);
+        let mut indices = to_indices(&slate.items);
+        let spare_count = candidate_count.saturating_sub(indices.len());
+
+        let mut scores = self.gather_scores(&indices, &tables);
+        failures.extend(self.reorder_slate(scorer, &mut indices, &mut scores));
+
+        let mut pinned = place_pins(request, self.catalog, self.is_allowed, &mut indices);
+        pinned.extend(append_later_pins(self.later_pins, request.limit, &mut indices));
+
+        // An item that a pin has displaced is left for the next page.
+        let has_items_left_out =
+            scores.keys().chain(self.later_pins).any(|index| !indices.contains(index));
+
+        let explored_items = if pinned.is_empty() && self.later_pins.is_empty() {
+            self.explore_slate(&mut indices)
+        } else {
+            Vec::new()
+        };
+
+        let unmet_constraints = if explored_items.is_empty() && pinned.is_empty() {
+            slate.unmet_constraints
+        } else {
+            request.constraints.find_unmet(self.catalog, &indices)
+        };
+
+        let mut items = Vec::with_capacity(indices.len());
+        for index in indices {
+            // A pinned or explored item may never have been a candidate, and then has no scores yet.
+            let mut source_scores = scores.remove(&index).unwrap_or_default();
+            if explored_items.iter().any(|draw| draw.index == index) {
+                self.add_missing_scores(index, &mut source_scores);
+                source_scores.push(ExplorationOptions::source_score());
+            }
+
+            let mut item = self.explain_candidate(scorer, Candidate { index, source_scores });
+            if pinned.contains(&index) {
+                item.contributions.insert(0, (PinnedItem::source_score(), 0.0));
+            }
+            items.push(item);
+        }
+
+        RankingResult {
+            main_parameters: self.main_parameters(scorer, &items),
+            items,
+            queried_sources: self.sources.iter().map(|source| source.name()).collect(),
+            failures,
+            unmet_constraints,
+            explored_items,
+            has_more: spare_count > 0 || has_items_left_out,
+            spare_count,
+        }
+    }
+
+    /// Copies the source scores of the slate's items out of the tables.
+    fn gather_scores(&self, indices: &[ItemIndex], tables: &[CandidateTable]) -> ScoresByItem {
+        let mut scores_by_item = ScoresByItem::new();
+        for &index in indices {
+            let mut scores = Vec::with_capacity(self.sources.len());
+            for table in tables {
+                scores.extend(table.list_scores(index));
+            }
+            scores_by_item.insert(index, scores);
+        }
+        scores_by_item
+    }
+
+    /// Adds the scores of the sources that only reorder, and returns their errors.
+    ///
+    /// Each item moves by as many positions as these scores change its rank. Sorting by the new scores would be simpler,
+    /// but it would undo the order that the objectives have chosen.
+    #[expect(clippy::indexing_slicing, reason = "each item of the slate has scores, and so a rank")]
+    fn reorder_slate(
+        &self,
+        scorer: &dyn CandidateScorer,
         indices: &mut Vec<ItemIndex>,
-        scores: &mut CandidateMap,
+        scores: &mut ScoresByItem,
     ) -> Vec<SourceFailure> {
-        let ordering: Vec<_> = self.sources.iter().copied().filter(|s| s.only_reorders()).collect();
-        if ordering.is_empty() {
+        let sources: Vec<_> =
+            self.sources.iter().copied().filter(|source| source.only_reorders()).collect();
+        if sources.is_empty() {
             return Vec::new();
         }
+
+        let old_ranks = rank_by_score(scorer, scores);
+
         let chosen: BTreeSet<_> = indices.iter().copied().collect();
-        let before = self.rank_by_score(scores);
-        let is_chosen = |index| chosen.contains(&index);
+        let search = CandidateSearch {
+            count: indices.len(),
+            scorer: None,
+            is_allowed: &|index| chosen.contains(&index),
+            passing_items: Some(chosen.clone()),
+            groups: None,
+        };
         let mut found = FoundItems::new();
-        let failures = collect_candidates(
-            &ordering,
-            SourceQuota { most: indices.len(), count_kept: &|_, most| most, groups: None },
-            &is_chosen,
-            Some(chosen.clone()),
-            &mut found,
-        );
+        let failures = search.run(&sources, &mut found);
+
         for (index, score) in found {
-            let own = scores.entry(index).or_default();
-            // An item and its SKU can both be popular.
-            if own.iter().all(|other| other.source != score.source) {
-                own.push(score);
+            let item_scores = scores.entry(index).or_default();
+            // A source can return an item twice, for example if both the item and its SKU are popular.
+            if item_scores.iter().all(|other| other.source != score.source) {
+                item_scores.push(score);
             }
         }
-        let after = self.rank_by_score(scores);
-        let rank = |ranks: &BTreeMap<ItemIndex, i64>, index| {
-            ranks.get(&index).copied().unwrap_or_default()
-        };
-        let mut moved: Vec<_> = (0..)
+
+        let new_ranks = rank_by_score(scorer, scores);
+        let mut moved: Vec<(i64, ItemIndex)> = (0..)
             .zip(indices.drain(..))
-            .map(|(place, index)| (place + rank(&after, index) - rank(&before, index), index))
+            .map(|(position, index)| (position + new_ranks[&index] - old_ranks[&index], index))
             .collect();
-        moved.sort_by_key(|(place, _)| *place);
+        moved.sort_by_key(|(position, _)| *position);
         indices.extend(moved.into_iter().map(|(_, index)| index));
+
         failures
     }
 
-    /// Returns the place of each item by its score.
-    fn rank_by_score(&self, scores: &CandidateMap) -> BTreeMap<ItemIndex, i64> {
-        let sum = |(index, scores): (&ItemIndex, &Vec<SourceScore>)| {
-            (*index, self.scorer.score(&Candidate { index: *index, source_scores: scores.clone() }))
-        };
-        let mut scored: Vec<_> = scores.iter().map(sum).collect();
-        scored.sort_by(|a, b| b.1.total_cmp(&a.1));
-        scored.into_iter().map(|(index, _)| index).zip(0..).collect()
+    /// Replaces some items of the slate with randomly drawn ones, and returns the draws.
+    fn explore_slate(&self, indices: &mut [ItemIndex]) -> Vec<ExplorationDraw> {
+        let RankingRequest { exploration, constraints, .. } = self.request;
+        let mut admit_once = self.groups.map(|groups| groups.admit_once(indices));
+
+        exploration.explore_slate(
+            self.catalog,
+            constraints,
+            &mut |index| match &mut admit_once {
+                Some(admit) => admit(index),
+                None => (self.is_allowed)(index),
+            },
+            indices,
+        )
     }
 
-    fn explain_candidate(&self, candidate: Candidate) -> ScoredItem {
-        let index = candidate.index;
-        let score = self.scorer.score(&candidate);
-        let explain = |source_score: SourceScore| {
-            let share = self.scorer.contribution(index, &source_score);
-            if ScoredItem::is_reason(share, score) {
-                (add_explanation_item(&self.sources, index, source_score), share)
-            } else {
-                (source_score, share)
+    /// Adds an item's scores from the sources that have not scored it yet.
+    fn add_missing_scores(&self, index: ItemIndex, scores: &mut Vec<SourceScore>) {
+        for source in self.sources {
+            let name = source.name();
+            if scores.iter().all(|score| score.source != name) {
+                scores.extend(source.score(index));
             }
-        };
-        let mut contributions: Vec<_> = candidate.source_scores.into_iter().map(explain).collect();
-        contributions.sort_by(|a, b| b.1.total_cmp(&a.1));
+        }
+    }
+
+    /// Splits a candidate's score into the contributions of its sources.
+    fn explain_candidate(&self, scorer: &dyn CandidateScorer, candidate: Candidate) -> ScoredItem {
+        let index = candidate.index;
+        let score = scorer.score(&candidate);
+
+        let mut contributions = Vec::with_capacity(candidate.source_scores.len());
+        for mut source_score in candidate.source_scores {
+            let contribution = scorer.contribution(index, &source_score);
+            // Finding the item behind a score takes work, so it is done only for the reasons that are shown.
+            if ScoredItem::is_reason(contribution, score) {
+                source_score.explanation_item =
+                    self.find_explanation_item(source_score.source, index);
+            }
+            contributions.push((source_score, contribution));
+        }
+        contributions.sort_by(|(_, a), (_, b)| b.total_cmp(a));
+
         ScoredItem { index, score, contributions }
     }
-}
 
-/// Returns the weights of everything that shaped the slate: sources, objectives, exploration and pins.
-fn main_parameters(context: &RankingContext<'_>, result: &RankingResult) -> Vec<RankingParameter> {
-    let contributions = result.items.iter().flat_map(|item| &item.contributions);
-    let used: Vec<&'static str> = contributions.map(|(score, _)| score.source).collect();
-    let mut parameters =
-        context.request.objectives.main_parameters(context.scorer.main_parameters(&used));
-    // These two fill places and score nothing. Each weighs its share of the places, and the other weights shrink.
-    for source in [ExplorationOptions::NAME, PinnedItem::NAME] {
-        let places = used.iter().filter(|name| **name == source).count();
-        if places > 0 {
-            let weight = places as f32 / result.items.len() as f32;
+    fn find_explanation_item(&self, source_name: &str, index: ItemIndex) -> Option<ItemIndex> {
+        self.sources.iter().find(|source| source.name() == source_name)?.explanation_item(index)
+    }
+
+    /// Returns the weights of everything that shaped the slate: sources, objectives, exploration and pins.
+    fn main_parameters(
+        &self,
+        scorer: &dyn CandidateScorer,
+        items: &[ScoredItem],
+    ) -> Vec<RankingParameter> {
+        let used_sources: Vec<&'static str> = items
+            .iter()
+            .flat_map(|item| &item.contributions)
+            .map(|(score, _)| score.source)
+            .collect();
+        let source_weights = scorer.main_parameters(&used_sources);
+        let mut parameters = self.request.objectives.main_parameters(source_weights);
+
+        // Exploration and pins fill positions without scoring anything. Their weight is their share of the positions,
+        // and the other weights shrink so that the sum is still 1.
+        for source in [ExplorationOptions::NAME, PinnedItem::NAME] {
+            let item_count = used_sources.iter().filter(|name| **name == source).count();
+            if item_count == 0 {
+                continue;
+            }
+
+            let weight = item_count as f32 / items.len() as f32;
             for other in &mut parameters {
                 other.weight *= 1.0 - weight;
             }
             parameters.push(RankingParameter { source, weight });
             parameters.sort_by(|a, b| b.weight.total_cmp(&a.weight));
         }
+
+        parameters
     }
-    parameters
 }
 
-/// Adds the item that explains the score. This happens only for shown items, to save work.
-fn add_explanation_item(
-    sources: &[&dyn CandidateSource],
-    index: ItemIndex,
-    source_score: SourceScore,
-) -> SourceScore {
-    let source = sources.iter().find(|source| source.name() == source_score.source);
-    let explanation_item = source.and_then(|source| source.explanation_item(index));
-    SourceScore { explanation_item, ..source_score }
+/// One round of asking the sources for candidates.
+struct CandidateSearch<'a> {
+    /// The number of candidates that each source may add.
+    count: usize,
+    /// The scorer that adjusts `count` for each source, so that one with little weight adds fewer.
+    scorer: Option<&'a dyn CandidateScorer>,
+    is_allowed: &'a dyn Fn(ItemIndex) -> bool,
+    /// All items that pass `is_allowed`, once they are known. Sources then search only these.
+    passing_items: Option<BTreeSet<ItemIndex>>,
+    /// The groups whose items count as one candidate.
+    groups: Option<&'a SlateGroups<'a>>,
+}
+
+impl CandidateSearch<'_> {
+    /// Appends the candidates of each source to `candidates`. Returns the errors of the sources that could not answer.
+    fn run(
+        mut self,
+        sources: &[&dyn CandidateSource],
+        candidates: &mut FoundItems,
+    ) -> Vec<SourceFailure> {
+        let mut failures = Vec::new();
+        for &source in sources {
+            if let Err(failure) = self.query_source(source, candidates) {
+                failures.push(failure);
+            }
+        }
+        failures
+    }
+
+    fn query_source(
+        &mut self,
+        source: &dyn CandidateSource,
+        candidates: &mut FoundItems,
+    ) -> Result<(), SourceError> {
+        let quota = match self.scorer {
+            Some(scorer) => scorer.count_candidates(source.name(), self.count),
+            None => self.count,
+        };
+        let wanted = if source.searches_all_items() { self.count.max(quota) } else { quota };
+
+        let filter =
+            ItemFilter::new(self.is_allowed).with_passing_items(self.passing_items.as_ref());
+        let mut found = source.find_candidates(wanted, &filter)?;
+        // The check is repeated here, so a source that ignores the filter can't bypass it.
+        found.retain(|(index, _)| (self.is_allowed)(*index));
+
+        // An exhaustive search that comes up short has found every item that passes.
+        if source.searches_all_items() && found.len() < wanted {
+            self.passing_items = Some(found.iter().map(|(index, _)| *index).collect());
+        }
+
+        if let Some(groups) = self.groups {
+            found = groups.offer_candidates(source, found, quota, self.is_allowed)?;
+        }
+        candidates.extend(found.into_iter().take(quota));
+        Ok(())
+    }
+}
+
+/// Returns the rank of each item by its combined score. The best item has rank 0.
+fn rank_by_score(scorer: &dyn CandidateScorer, scores: &ScoresByItem) -> BTreeMap<ItemIndex, i64> {
+    let mut scored = Vec::with_capacity(scores.len());
+    for (&index, source_scores) in scores {
+        let candidate = Candidate { index, source_scores: source_scores.clone() };
+        scored.push((index, scorer.score(&candidate)));
+    }
+    scored.sort_by(|(_, a), (_, b)| b.total_cmp(a));
+
+    scored.into_iter().map(|(index, _)| index).zip(0..).collect()
 }

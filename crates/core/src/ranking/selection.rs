@@ -1,29 +1,33 @@
-//! The way from the table of candidates to a slate, with as few expensive scores as possible.
+//! Selects the slate from the table of candidates, while computing as few expensive scores as possible.
 //!
-//! A candidate's bound is its score if each expensive source gives it the most that it can. A candidate whose bound is
-//! below the scores of a full slate needs no expensive score.
+//! A candidate's *bound* is the score that it would have if each expensive source gave it the highest score possible. Once
+//! a full slate scores above that bound, the candidate can be dropped without asking the expensive sources.
 
-use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
 use super::grouping::SlateGroups;
+use super::slate::{compare_scored, to_indices};
 use super::{
     CandidateScorer, CandidateSource, CandidateTable, ItemIndex, ItemLookup, RankingRequest, Slate,
     compose_slate, is_from_place,
 };
 
-/// The candidates beyond a slate that are scored in any case. A search is approximate, and so is its bound.
+/// The number of candidates that are always scored in addition to a full slate. They are a safety margin, because
+/// the bounds come from approximate searches.
 const SPARE_CANDIDATES: usize = 20;
 
 /// A slate, with the scores of its items.
 pub(super) struct SlateSelection {
     pub(super) slate: Slate,
-    /// Tables without bounds. Each item of the slate is in one of them.
+    /// Tables with exact scores. Each item of the slate is in one of them.
     pub(super) tables: Vec<CandidateTable>,
     pub(super) candidate_count: usize,
 }
 
-/// Chooses the slate. Objectives, copies, and minimums that the best candidates miss, need the scores of all candidates.
+/// Chooses the slate.
+///
+/// Usually the best candidates by score are the slate. All candidates must be scored only if there are objectives or
+/// duplicates, or if the best candidates miss a minimum.
 pub(super) fn select_slate(
     request: &RankingRequest,
     mut table: CandidateTable,
@@ -33,22 +37,24 @@ pub(super) fn select_slate(
     groups: Option<&SlateGroups<'_>>,
 ) -> SlateSelection {
     let RankingRequest { limit, constraints, objectives, .. } = request;
-    let copies = groups.filter(|groups| groups.has_copies(table.indices()));
+    let has_copies = groups.is_some_and(|groups| groups.has_copies(table.indices()));
     let has_objectives = objectives.has_weights() || objectives.has_creator_limit();
-    if scorer.can_score_batches() && !has_objectives && copies.is_none() {
+
+    if scorer.can_score_batches() && !has_objectives && !has_copies {
         let best = select_by_score(*limit, &table, sources, scorer);
-        let indices: Vec<_> = best.slate.items.iter().map(|(index, _)| *index).collect();
-        if constraints.find_unmet(catalog, &indices).is_empty() {
+        if constraints.find_unmet(catalog, &to_indices(&best.slate.items)).is_empty() {
             return best;
         }
     }
+
     table.replace_bounds(sources);
     let mut scored = scorer.score_table(&table);
-    if let Some(groups) = copies {
+    if has_copies && let Some(groups) = groups {
         let mut admit = groups.admit_once(&[]);
         scored.sort_unstable_by(compare_scored);
         scored.retain(|(index, _)| admit(*index));
     }
+
     let candidate_count = scored.len();
     let shortlist = select_shortlist(request, catalog, scored);
     let slate = compose_slate(catalog, &shortlist, *limit, constraints, objectives);
@@ -67,6 +73,7 @@ fn select_by_score(
     let mut tables = Vec::new();
     let mut items = Vec::new();
     let mut batch_len = limit.saturating_add(SPARE_CANDIDATES);
+
     while !bounds.is_empty() {
         if bounds.len() > batch_len {
             bounds.select_nth_unstable_by(batch_len, compare_scored);
@@ -74,22 +81,22 @@ fn select_by_score(
         let indices = bounds.drain(..batch_len.min(bounds.len())).map(|(index, _)| index);
         let mut batch = table.select_items(indices.collect());
         batch.replace_bounds(sources);
+
         items.extend(scorer.score_table(&batch));
         items.sort_unstable_by(compare_scored);
         items.truncate(limit);
+
+        // Only a candidate whose bound beats the slate's last item can still get in.
         bounds.retain(|bound| items.last().is_some_and(|last| compare_scored(bound, last).is_lt()));
         tables.push(batch);
         batch_len = batch_len.saturating_mul(2);
     }
+
     SlateSelection {
         slate: Slate { items, unmet_constraints: Vec::new() },
         tables,
         candidate_count,
     }
-}
-
-fn compare_scored(a: &(ItemIndex, f32), b: &(ItemIndex, f32)) -> Ordering {
-    b.1.total_cmp(&a.1).then(a.0.cmp(&b.0))
 }
 
 /// Returns the best candidates, best first, with enough candidates from each place to fill its quota.
@@ -98,22 +105,29 @@ fn select_shortlist(
     catalog: &dyn ItemLookup,
     mut scored: Vec<(ItemIndex, f32)>,
 ) -> Vec<(ItemIndex, f32)> {
-    let most = request.candidates_max();
-    if request.constraints.origin_quotas.0.is_empty() && scored.len() > most {
-        scored.select_nth_unstable_by(most, compare_scored);
-        scored.truncate(most);
+    let len_max = request.candidates_max();
+    let quotas = &request.constraints.origin_quotas.0;
+
+    if quotas.is_empty() && scored.len() > len_max {
+        scored.select_nth_unstable_by(len_max, compare_scored);
+        scored.truncate(len_max);
     }
     scored.sort_unstable_by(compare_scored);
-    if scored.len() <= most {
+    if scored.len() <= len_max {
         return scored;
     }
-    let mut listed: BTreeSet<ItemIndex> =
-        scored.iter().take(most).map(|(index, _)| *index).collect();
-    for (place, share) in &request.constraints.origin_quotas.0 {
-        let local = scored.iter().map(|(index, _)| *index);
-        let local = local.filter(|index| is_from_place(catalog, *index, place));
-        listed.extend(local.take(share.ceil_count(request.limit)));
+
+    let mut shortlist: BTreeSet<ItemIndex> =
+        scored.iter().take(len_max).map(|(index, _)| *index).collect();
+    for (place, share) in quotas {
+        let best_local_items = scored
+            .iter()
+            .map(|(index, _)| *index)
+            .filter(|&index| is_from_place(catalog, index, place))
+            .take(share.ceil_count(request.limit));
+        shortlist.extend(best_local_items);
     }
-    scored.retain(|(index, _)| listed.contains(index));
+
+    scored.retain(|(index, _)| shortlist.contains(index));
     scored
 }
