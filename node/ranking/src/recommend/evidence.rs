@@ -276,8 +276,10 @@ impl<'a> Evidence<'a> {
 
     /// Returns the items that users took lately, best first. The best one scores 1.
     pub(super) fn list_rising(&self) -> impl Iterator<Item = (ItemIndex, f32)> {
-        let rising =
-            self.trends.into_iter().flat_map(|all| all.list_rising(|it| self.is_released(it)));
+        let rising = self
+            .trends
+            .into_iter()
+            .flat_map(|all| all.list_rising(|trend| self.is_released(trend)));
         rising.filter_map(|(item, score)| Some((self.lists?.number_to_index(item)?, score)))
     }
 

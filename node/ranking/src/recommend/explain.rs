@@ -1,10 +1,9 @@
-//! Explanations of a slate: the items in the answer, and for each item the signals that brought it.
+//! Explanations of a slate: the items in the response, and for each item the reasons why it is there.
 
 use bailiwick_core::policy::ClosedEnum as _;
 use bailiwick_core::ranking::{
-    AttributeRef, BlendPart, ExplorationDraw, ExplorationOptions, ItemIndex, ItemLookup,
-    ItemMetadata, Occasion, PinnedItem, RankingParameter, RankingResult, ScoredItem, SourceScore,
-    UnmetConstraint,
+    AttributeRef, BlendPart, ExplorationOptions, ItemIndex, ItemLookup, ItemMetadata, Occasion,
+    PinnedItem, RankingParameter, RankingResult, ScoredItem, SourceScore, UnmetConstraint,
 };
 use bailiwick_languages::{TextCatalog, fill_placeholders};
 use bailiwick_proto::store::ExploredItem;
@@ -14,12 +13,12 @@ use bailiwick_proto::validate::RecommendQuery;
 use super::UserHistory;
 use super::evidence::is_from_elsewhere;
 use super::reasons::{
-    SIMILAR_TO, choose_key_with_title, choose_key_without_title, move_key_elsewhere,
+    SIMILAR_TO, choose_key_elsewhere, choose_key_with_title, choose_key_without_title,
 };
 use super::source_table::{self, SeededKind};
 use crate::catalog::CatalogView;
 
-/// The choice whether explanations may name items of the user's history.
+/// Whether explanations may name items of the user's history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HistoryDisclosure {
     /// At home: items of the history are named.
@@ -28,7 +27,7 @@ pub enum HistoryDisclosure {
     Hidden,
 }
 
-/// Converts the items of a slate to protobuf, for the answer. `history` is the one that they were ranked by.
+/// Converts the items of a slate to protobuf, for the response. `history` is the one that they were ranked by.
 pub fn items_to_proto(
     ranking: &RankingResult,
     catalog: &CatalogView<'_>,
@@ -41,8 +40,11 @@ pub fn items_to_proto(
     let include: Vec<_> = query.include.iter().filter(|name| mask.is_visible(name)).collect();
     let mut explainer =
         SlateExplainer { catalog, history, disclosure, texts, known_reasons: Vec::new() };
+
     let mut items = Vec::with_capacity(ranking.items.len());
-    items.extend(ranking.items.iter().filter_map(|item| explainer.item_to_proto(item, &include)));
+    for item in &ranking.items {
+        items.extend(explainer.item_to_proto(item, &include));
+    }
     items
 }
 
@@ -69,7 +71,9 @@ impl ChosenReason<'_> {
             },
             ..v1::Why::default()
         };
-        why.values.extend(title.map(|title| ("title".into(), title.into())));
+        if let Some(title) = title {
+            why.values.insert("title".into(), title.into());
+        }
         why
     }
 }
@@ -79,7 +83,14 @@ fn name_signal(score: &SourceScore) -> &'static str {
 }
 
 fn find_title(item: &ItemMetadata) -> Option<&str> {
-    Some(item.title.as_str()).filter(|title| !title.trim().is_empty())
+    if item.title.trim().is_empty() { None } else { Some(&item.title) }
+}
+
+/// The reason that was chosen for one seed and source.
+struct KnownReason<'a> {
+    seed: Option<ItemIndex>,
+    source: &'static str,
+    reason: ChosenReason<'a>,
 }
 
 struct SlateExplainer<'a> {
@@ -87,130 +98,170 @@ struct SlateExplainer<'a> {
     history: &'a UserHistory,
     disclosure: HistoryDisclosure,
     texts: &'a TextCatalog,
-    /// The reasons so far, by their seed and source. Most items of a slate share a few.
-    known_reasons: Vec<(Option<ItemIndex>, &'static str, ChosenReason<'a>)>,
+    /// The reasons chosen so far. They are cached because most items of a slate share a few reasons.
+    known_reasons: Vec<KnownReason<'a>>,
 }
 
 impl<'a> SlateExplainer<'a> {
+    /// Returns `None` if the item is no longer in the catalog.
     fn item_to_proto(&mut self, item: &ScoredItem, include: &[&String]) -> Option<v1::RankedItem> {
         let metadata = self.catalog.metadata(item.index)?;
-        let is_reason = |(score, share): &&(SourceScore, f32)| {
-            ScoredItem::is_reason(*share, item.score)
-                || [ExplorationOptions::NAME, PinnedItem::NAME, source_table::BOOST]
-                    .contains(&score.source)
-        };
-        let mut why: Vec<v1::Why> = Vec::new();
-        for (score, _) in item.contributions.iter().filter(is_reason) {
-            let mut reason = self.find_reason(score);
-            if is_from_elsewhere(self.catalog, item.index, score) {
-                reason.key = move_key_elsewhere(reason.key);
-                reason.template =
-                    self.texts.find_in_section("reason", reason.key).unwrap_or_default();
-            }
-            if !why
-                .iter()
-                .any(|earlier| earlier.key == reason.key && earlier.signal == reason.signal)
-            {
-                why.push(reason.to_proto());
-            }
-        }
-        let score = f64::from(item.score);
-        let title = metadata.title.clone();
+        let why = self.list_reasons(item);
         let attributes = include
             .iter()
-            .filter_map(|&name| Some((name.clone(), find_included(metadata, name)?.into())));
+            .filter_map(|&name| Some((name.clone(), find_included(metadata, name)?.into())))
+            .collect();
+
         Some(v1::RankedItem {
             item: metadata.id.as_str().into(),
-            score,
-            title,
+            score: f64::from(item.score),
+            title: metadata.title.clone(),
             why,
-            attributes: attributes.collect(),
+            attributes,
         })
     }
 
-    fn find_reason(&mut self, score: &SourceScore) -> ChosenReason<'a> {
-        for (seed, source, reason) in &self.known_reasons {
-            if *seed == score.explanation_item && *source == score.source {
-                return ChosenReason { signal: name_signal(score), ..*reason };
+    /// Returns the reasons for an item, the strongest first and without repetitions.
+    fn list_reasons(&mut self, item: &ScoredItem) -> Vec<v1::Why> {
+        let mut reasons: Vec<v1::Why> = Vec::new();
+        for (score, contribution) in &item.contributions {
+            if !ScoredItem::is_reason(*contribution, item.score) && !is_always_named(score.source) {
+                continue;
+            }
+
+            let mut reason = self.find_reason(score);
+            if is_from_elsewhere(self.catalog, item.index, score) {
+                reason.key = choose_key_elsewhere(reason.key);
+                reason.template = self.find_template(reason.key);
+            }
+
+            let is_repeated = reasons
+                .iter()
+                .any(|earlier| earlier.key == reason.key && earlier.signal == reason.signal);
+            if !is_repeated {
+                reasons.push(reason.to_proto());
             }
         }
+        reasons
+    }
+
+    fn find_reason(&mut self, score: &SourceScore) -> ChosenReason<'a> {
+        let seed = score.explanation_item;
+        for known in &self.known_reasons {
+            if known.seed == seed && known.source == score.source {
+                return ChosenReason { signal: name_signal(score), ..known.reason };
+            }
+        }
+
         let reason = self.choose_reason(score);
-        self.known_reasons.push((score.explanation_item, score.source, reason));
+        self.known_reasons.push(KnownReason { seed, source: score.source, reason });
         reason
     }
 
     fn choose_reason(&self, score: &SourceScore) -> ChosenReason<'a> {
-        let fit = SeededKind::from_name(score.source);
-        let is_personal = fit.is_some_and(|fit| fit.occasion == Occasion::Profile);
-        let can_name_item = !is_personal || self.disclosure == HistoryDisclosure::Named;
-        let from = if can_name_item { score.explanation_item } else { None };
-        let seed = from.and_then(|index| self.catalog.metadata(index));
-        let key = match seed.filter(|seed| find_title(seed).is_some()) {
-            Some(seed) => {
-                let is_similarity = fit
-                    .is_some_and(|fit| matches!(fit.part, BlendPart::Model | BlendPart::Vectors));
-                let kind = (is_personal && is_similarity).then(|| self.history.find_kind(&seed.id));
-                fit.map_or(SIMILAR_TO, |fit| choose_key_with_title(fit, kind.flatten()))
-            }
-            None => choose_key_without_title(score.source),
+        let source = SeededKind::from_name(score.source);
+        let is_from_history = source.is_some_and(|source| source.occasion == Occasion::Profile);
+        let can_name_seed = !is_from_history || self.disclosure == HistoryDisclosure::Named;
+
+        let seed = match score.explanation_item {
+            Some(index) if can_name_seed => self.catalog.metadata(index),
+            _ => None,
         };
-        let template = self.texts.find_in_section("reason", key).unwrap_or_default();
-        ChosenReason { template, signal: name_signal(score), key, seed }
+        let key = match seed {
+            Some(seed) if find_title(seed).is_some() => self.choose_key_for_seed(source, seed),
+            _ => choose_key_without_title(score.source),
+        };
+
+        ChosenReason { template: self.find_template(key), signal: name_signal(score), key, seed }
     }
+
+    fn choose_key_for_seed(
+        &self,
+        source: Option<&SeededKind>,
+        seed: &ItemMetadata,
+    ) -> &'static str {
+        let Some(source) = source else { return SIMILAR_TO };
+
+        // Only the reasons of these sources say what the user did with the seed.
+        let seed_event = match (source.occasion, source.part) {
+            (Occasion::Profile, BlendPart::Model | BlendPart::Vectors) => {
+                self.history.find_kind(&seed.id)
+            }
+            _ => None,
+        };
+        choose_key_with_title(source, seed_event)
+    }
+
+    fn find_template(&self, key: &'static str) -> &'a str {
+        self.texts.find_in_section("reason", key).unwrap_or_default()
+    }
+}
+
+/// Returns whether a source is named as a reason however little it adds to the score.
+fn is_always_named(source: &str) -> bool {
+    matches!(source, ExplorationOptions::NAME | PinnedItem::NAME | source_table::BOOST)
 }
 
 /// Returns an attribute, or else a field of this name.
 fn find_included<'a>(item: &'a ItemMetadata, name: &str) -> Option<AttributeRef<'a>> {
-    let description =
-        Some(&item.description).filter(|text| name == "description" && !text.is_empty());
-    item.find_attribute(name).or(item.find_value(name)).or(description.map(AttributeRef::Text))
+    if let Some(value) = item.find_attribute(name).or_else(|| item.find_value(name)) {
+        return Some(value);
+    }
+    if name == "description" && !item.description.is_empty() {
+        return Some(AttributeRef::Text(&item.description));
+    }
+    None
 }
 
 /// Returns the sources that contributed to the slate with the weights that were used, largest first.
 pub fn main_parameters(ranking: &RankingResult, texts: &TextCatalog) -> Vec<v1::MainParameter> {
-    let weights = ranking.main_parameters.iter();
-    let to_proto = |w: &RankingParameter| v1::MainParameter {
-        key: w.source.into(),
-        name: texts.find_in_section("parameter", w.source).unwrap_or(w.source).into(),
-        weight: w.weight.into(),
-    };
-    weights.map(to_proto).collect()
+    ranking
+        .main_parameters
+        .iter()
+        .map(|&RankingParameter { source, weight }| v1::MainParameter {
+            key: source.into(),
+            name: texts.find_in_section("parameter", source).unwrap_or(source).into(),
+            weight: weight.into(),
+        })
+        .collect()
 }
 
 /// Returns whether a pin or a boost has shaped the slate.
 pub fn has_shop_choice(ranking: &RankingResult) -> bool {
-    let mut parameters = ranking.main_parameters.iter();
-    parameters.any(|it| [PinnedItem::NAME, source_table::BOOST].contains(&it.source))
+    ranking
+        .main_parameters
+        .iter()
+        .any(|parameter| matches!(parameter.source, PinnedItem::NAME | source_table::BOOST))
 }
 
 /// Converts the minimums that a slate could not reach to protobuf.
 pub fn unmet_constraints_to_proto(ranking: &RankingResult) -> Vec<v1::FloorUnmet> {
-    let to_proto = |floor: String, wanted: f32, reached: f32| v1::FloorUnmet {
-        floor,
-        wanted: wanted.into(),
-        reached: reached.into(),
-    };
-    let unmet = ranking.unmet_constraints.iter().map(|floor| match floor {
-        UnmetConstraint::Diversity { wanted, reached } => {
-            to_proto("diversity".into(), *wanted, *reached)
-        }
-        UnmetConstraint::Origin { place, wanted, reached } => {
-            to_proto(format!("local_share {place}"), *wanted, *reached)
-        }
-    });
-    unmet.collect()
+    ranking.unmet_constraints.iter().map(unmet_constraint_to_proto).collect()
 }
 
-/// Converts the items that exploration inserted to protobuf. They are logged at home, and no answer shows them.
-pub fn explored_to_proto(ranking: &RankingResult, catalog: &dyn ItemLookup) -> Vec<ExploredItem> {
-    let to_proto = |explored: &ExplorationDraw| {
-        Some(ExploredItem {
-            item: catalog.metadata(explored.index)?.id.to_string(),
-            place: u32::try_from(explored.place).ok()?,
-            propensity: explored.propensity,
-        })
+fn unmet_constraint_to_proto(constraint: &UnmetConstraint) -> v1::FloorUnmet {
+    let (name, wanted, reached) = match constraint {
+        UnmetConstraint::Diversity { wanted, reached } => ("diversity".into(), *wanted, *reached),
+        UnmetConstraint::Origin { place, wanted, reached } => {
+            (format!("local_share {place}"), *wanted, *reached)
+        }
     };
-    ranking.explored_items.iter().filter_map(to_proto).collect()
+    v1::FloorUnmet { floor: name, wanted: wanted.into(), reached: reached.into() }
+}
+
+/// Converts the items that exploration inserted to protobuf. They are logged at home, and no response shows them.
+pub fn explored_to_proto(ranking: &RankingResult, catalog: &dyn ItemLookup) -> Vec<ExploredItem> {
+    ranking
+        .explored_items
+        .iter()
+        .filter_map(|draw| {
+            Some(ExploredItem {
+                item: catalog.metadata(draw.index)?.id.to_string(),
+                place: u32::try_from(draw.place).ok()?,
+                propensity: draw.propensity,
+            })
+        })
+        .collect()
 }
 
 #[cfg(test)]
@@ -225,8 +276,8 @@ mod tests {
     fn explain(title: &str, kind: EventKind) -> v1::Why {
         let item = v1::Item { item: "u1".into(), title: title.into(), ..v1::Item::default() };
         let catalog = ItemCatalog::standalone(None, vec![item]);
-        let taken = PastInteraction::new("u1".parse().unwrap(), kind, 1.0, UnixMillis(0));
-        let history = UserHistory { behavior: vec![taken], ..UserHistory::default() };
+        let interaction = PastInteraction::new("u1".parse().unwrap(), kind, 1.0, UnixMillis(0));
+        let history = UserHistory { behavior: vec![interaction], ..UserHistory::default() };
         let score =
             SourceScore { source: "profile", signal: None, score: 1.0, explanation_item: Some(0) };
         let disclosure = HistoryDisclosure::Named;

@@ -82,7 +82,7 @@ fn list_candidates(
     // Indices differ between nodes. Sorted by date and id, the items have one order on all nodes. So a repeated
     // request draws the same items on any node.
     candidates.sort_by_key(|own| {
-        (Reverse(find_date(own.index)), catalog.metadata(own.index).map(|it| &it.id))
+        (Reverse(find_date(own.index)), catalog.metadata(own.index).map(|item| &item.id))
     });
     candidates
 }
@@ -97,9 +97,11 @@ fn weigh_candidates(
         let item = catalog.metadata(index).filter(|item| !item.is_sensitive)?;
         trials.by_item.get(&item.id.stable_hash()).copied()
     };
-    let own: Vec<_> =
-        candidates.iter().map(|it| find_trial(it.index).unwrap_or_default()).collect();
-    let recent_count = candidates.iter().filter(|it| it.is_recent).count();
+    let own: Vec<_> = candidates
+        .iter()
+        .map(|candidate| find_trial(candidate.index).unwrap_or_default())
+        .collect();
+    let recent_count = candidates.iter().filter(|candidate| candidate.is_recent).count();
     let pool_len = recent_count + ExplorationOptions::OLDER_ITEMS_MAX;
     let weights = weigh_item_trials(&own, trials.total, pool_len, trials.k_min);
     for (candidate, weight) in candidates.iter_mut().zip(weights) {

@@ -15,30 +15,48 @@ use super::row::{HiddenEvents, RequestedRow};
 use super::{RecommendationInput, ids_to_indices};
 use crate::catalog::{CatalogView, PassingItems};
 
-/// Returns the items that the request's filter, the row's filter and the candidates leave. `None` stands for all.
+/// Returns the items that pass the request's filter and the row's filter, and are among the request's candidates if it
+/// names any. Returns `None` if nothing restricts the items.
 pub(super) fn find_passing_items(
     request: &RecommendationInput<'_>,
     row: &RequestedRow<'_>,
     catalog: &CatalogView<'_>,
 ) -> Option<PassingItems> {
+    let filter = build_attribute_filter(request, row, catalog);
+    let passing =
+        if filter.conditions.is_empty() { None } else { Some(catalog.find_passing(filter)) };
+
+    let Some(candidates) = &request.query.candidates else { return passing };
+    let passing_candidates = ids_to_indices(catalog, candidates)
+        .into_iter()
+        .filter(|&index| passing.as_ref().is_none_or(|passing| passing.contains(index)))
+        .collect();
+    Some(passing_candidates)
+}
+
+fn build_attribute_filter(
+    request: &RecommendationInput<'_>,
+    row: &RequestedRow<'_>,
+    catalog: &CatalogView<'_>,
+) -> AttributeFilter {
     let query = request.query;
-    // The category in view can't lead a row that has one order, so it narrows that row.
-    let is_narrowed = RequestedRow::is_plain(row.kind) && request.can_use_context();
-    let category = if is_narrowed { query.category.as_ref() } else { None };
-    let category =
-        category.map(|name| AttributeCondition::from_any("category", vec![name.clone()]));
     let mask = catalog.attribute_mask(query.attribute_access);
-    let asked = query.filter.conditions().map(|condition| mask.mask_condition(condition));
-    let conditions = asked.chain(row.definition.filter.conditions.iter().cloned());
-    let filter = AttributeFilter { conditions: conditions.chain(category).collect() };
-    let passing = (!filter.conditions.is_empty()).then(|| catalog.find_passing(filter));
-    let Some(candidates) = &query.candidates else { return passing };
-    let candidates = ids_to_indices(catalog, candidates).into_iter();
-    Some(
-        candidates
-            .filter(|index| passing.as_ref().is_none_or(|indices| indices.contains(*index)))
-            .collect(),
-    )
+    let mut conditions: Vec<_> = query
+        .filter
+        .conditions()
+        .map(|condition| mask.mask_condition(condition))
+        .chain(row.definition.filter.conditions.iter().cloned())
+        .collect();
+
+    // The category in view can't reorder a row that is sorted by one count or date, so it filters that row instead.
+    if RequestedRow::is_plain(row.kind)
+        && request.can_use_context()
+        && let Some(category) = &query.category
+    {
+        conditions.push(AttributeCondition::from_any("category", vec![category.clone()]));
+    }
+
+    AttributeFilter { conditions }
 }
 
 /// Returns all items of the history, if the request hides them.
@@ -47,50 +65,68 @@ pub(super) fn find_seen_items(
     row: &RequestedRow<'_>,
     catalog: &CatalogView<'_>,
 ) -> Option<ItemSet> {
-    // Seen items are behavior. Without that signal, the app may send `exclude`.
-    let is_hidden = matches!(row.hidden_events(request), HiddenEvents::All)
+    // What a user has seen is behavioral data. Without that signal, the app can still send `exclude`.
+    let hides_history = matches!(row.hidden_events(request), HiddenEvents::All)
         && request.decision.granted_signals.contains(Signal::Behavior);
-    let find = || find_usable_set(request, catalog, request.history.list_items());
-    is_hidden.then(|| request.resolve_history(catalog).seen.get_or_init(find).clone())
+    if !hides_history {
+        return None;
+    }
+
+    let history = request.resolve_history(catalog);
+    let seen = history
+        .seen
+        .get_or_init(|| find_usable_set(request, catalog, request.history.list_items()));
+    Some(seen.clone())
 }
 
+/// Returns those of `items` that exist and may shape the slate.
 fn find_usable_set<'a>(
     request: &RecommendationInput<'_>,
     catalog: &CatalogView<'_>,
     items: impl Iterator<Item = &'a ItemId>,
 ) -> ItemSet {
-    let indices = items.filter_map(|item| catalog.find_index(item));
-    indices.filter(|index| request.can_use_item(catalog, *index)).collect()
+    items
+        .filter_map(|item| catalog.find_index(item))
+        .filter(|&index| request.can_use_item(catalog, index))
+        .collect()
 }
 
+/// Returns the items that the user has blocked or disliked.
 pub(super) fn find_blocked_items(
     request: &RecommendationInput<'_>,
     catalog: &CatalogView<'_>,
 ) -> ItemSet {
-    // A dislike from an early release, or one beyond the limit of blocks, is only in the profile.
-    let dislikes = request.history.explicit.iter().filter(|own| own.kind == EventKind::Dislike);
-    let blocked = request.history.blocked.iter().chain(dislikes.map(|own| &own.item));
-    let find = || ItemSet::from_iter(ids_to_indices(catalog, blocked));
-    request.resolve_history(catalog).blocked.get_or_init(find).clone()
+    let history = request.resolve_history(catalog);
+    let blocked = history.blocked.get_or_init(|| {
+        // A dislike from an early release, or one beyond the limit of blocks, is only in the profile.
+        let disliked = request
+            .history
+            .explicit
+            .iter()
+            .filter(|interaction| interaction.kind == EventKind::Dislike)
+            .map(|interaction| &interaction.item);
+        ItemSet::from_iter(ids_to_indices(catalog, request.history.blocked.iter().chain(disliked)))
+    });
+    blocked.clone()
 }
 
-/// Returns the filters that ask only what an item is, and not what the user did with it.
+/// Returns the filters that depend only on the item, and not on the user's history.
 pub(super) fn build_item_filters(
     request: &RecommendationInput<'_>,
     passing: Option<PassingItems>,
 ) -> Vec<Box<dyn CandidateFilter>> {
-    let mut filters: Vec<Box<dyn CandidateFilter>> =
-        passing.map(|indices| Box::new(indices) as _).into_iter().collect();
-    filters.extend([
-        Box::new(UnavailableFilter) as Box<dyn CandidateFilter>,
-        Box::new(ExpiryFilter { now: request.now }),
-        Box::new(JurisdictionFilter { location: request.location.to_canonical() }),
-        Box::new(MinAgeFilter { age: request.age_min }),
-    ]);
+    let mut filters: Vec<Box<dyn CandidateFilter>> = Vec::new();
+    if let Some(passing) = passing {
+        filters.push(Box::new(passing));
+    }
+    filters.push(Box::new(UnavailableFilter));
+    filters.push(Box::new(ExpiryFilter { now: request.now }));
+    filters.push(Box::new(JurisdictionFilter { location: request.location.to_canonical() }));
+    filters.push(Box::new(MinAgeFilter { age: request.age_min }));
     filters
 }
 
-/// The items that stay out of a slate, since the user has them already or does not want them.
+/// The items that stay out of a slate, because the user has them already or does not want them.
 pub(super) struct HiddenItems {
     /// The items in view and in the session.
     current: Vec<ItemIndex>,
@@ -107,6 +143,7 @@ impl HiddenItems {
     ) -> Self {
         let catalog = evidence.catalog;
         let query = request.query;
+
         let mut current = Vec::new();
         if query.candidates.is_none() {
             current.extend(ids_to_indices(catalog, query.item.iter().chain(&query.items)));
@@ -114,17 +151,15 @@ impl HiddenItems {
                 current.extend(ids_to_indices(catalog, &query.session));
             }
         }
+
         let seen = match row.hidden_events(request) {
             HiddenEvents::All => {
                 let seen = find_seen_items(request, row, catalog).unwrap_or_default();
-                // The episode that is due stands for its series, also if the user has begun it.
                 match playback {
-                    Some(own) => seen
-                        .as_slice()
-                        .iter()
-                        .copied()
-                        .filter(|index| !own.is_due_episode(*index))
-                        .collect(),
+                    // The episode that is due represents its series, even if the user has begun it.
+                    Some(playback) => {
+                        seen.iter().filter(|&index| !playback.is_due_episode(index)).collect()
+                    }
                     None => seen,
                 }
             }
@@ -132,44 +167,47 @@ impl HiddenItems {
                 find_usable_set(request, catalog, request.history.list_items_with(kinds))
             }
             HiddenEvents::LastingPurchases => {
-                let bought =
-                    request.history.list_items_with([EventKind::Purchase].into_iter().collect());
-                let bought = find_usable_set(request, catalog, bought);
-                bought
-                    .as_slice()
+                let purchases = [EventKind::Purchase].into_iter().collect();
+                find_usable_set(request, catalog, request.history.list_items_with(purchases))
                     .iter()
-                    .copied()
-                    .filter(|index| !evidence.is_bought_again(*index))
+                    .filter(|&index| !evidence.is_bought_again(index))
                     .collect()
             }
         };
+
         Self { current, blocked: find_blocked_items(request, catalog), seen }
     }
 
     pub(super) fn list_indices(&self) -> impl Iterator<Item = ItemIndex> {
-        self.current.iter().chain(self.blocked.as_slice()).chain(self.seen.as_slice()).copied()
+        self.current.iter().copied().chain(self.blocked.iter()).chain(self.seen.iter())
     }
 }
 
+/// Returns all filters of a ranking.
 pub(super) fn build_filters(
     request: &RecommendationInput<'_>,
     catalog: &CatalogView<'_>,
     passing: Option<PassingItems>,
-    HiddenItems { current: mut named, blocked, seen }: HiddenItems,
+    hidden: HiddenItems,
 ) -> Vec<Box<dyn CandidateFilter>> {
-    named.extend(ids_to_indices(catalog, &request.query.exclude));
+    let mut excluded = hidden.current;
+    excluded.extend(ids_to_indices(catalog, &request.query.exclude));
     if is_planted(Mutant::ShowExcluded) {
-        named.clear();
+        excluded.clear();
     }
+
     let mut filters = build_item_filters(request, passing);
-    for (reason, indices) in
-        [("excluded", ItemSet::from_iter(named)), ("blocked", blocked), ("seen", seen)]
-    {
-        filters.extend(
-            (!indices.as_slice().is_empty())
-                .then(|| Box::new(ExcludedItemsFilter { reason, indices }) as _),
-        );
+    for (reason, indices) in [
+        ("excluded", ItemSet::from_iter(excluded)),
+        ("blocked", hidden.blocked),
+        ("seen", hidden.seen),
+    ] {
+        if !indices.is_empty() {
+            filters.push(Box::new(ExcludedItemsFilter { reason, indices }));
+        }
     }
-    filters.extend((request.shown.len() > 0).then(|| Box::new(request.shown.clone()) as _));
+    if request.shown.len() > 0 {
+        filters.push(Box::new(request.shown.clone()));
+    }
     filters
 }

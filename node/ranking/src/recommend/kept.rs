@@ -98,7 +98,7 @@ impl KeptHistory {
             + resolved
                 .fatigue
                 .get()
-                .map_or(0, |it| it.count_items() * size_of::<(ItemIndex, f32)>())
+                .map_or(0, |fatigue| fatigue.count_items() * size_of::<(ItemIndex, f32)>())
     }
 }
 

@@ -1,4 +1,7 @@
-//! The recommendation of items for one decided request: profile -> sources -> filters -> scorer -> slate.
+//! Ranks the catalog for one request, after the policy has decided which signals it may use.
+//!
+//! This module assembles the sources, filters and scorer that the requested row needs. The pipeline in
+//! [`bailiwick_core::ranking`] then runs them.
 
 mod backing;
 mod blend_learning;
@@ -43,10 +46,10 @@ pub use row::{find_exploration, find_objectives, find_row_kind};
 use std::sync::Arc;
 
 use bailiwick_core::ids::{ItemId, Jurisdiction, UnixMillis};
-use bailiwick_core::policy::{AlgorithmVariant, CountFloors, Decision, Ratio, Signal};
+use bailiwick_core::policy::{AlgorithmVariant, CountFloors, Decision, Ratio, Signal, SignalSet};
 use bailiwick_core::ranking::{
     CategoryDistribution, ExplorationOptions, ItemGrouping, ItemIndex, ObjectiveContext, Occasion,
-    RankingParameter, RankingRequest, RankingResult, ScoredItem, SlateConstraints, SlateObjectives,
+    RankingParameter, RankingRequest, RankingResult, SlateConstraints, SlateObjectives,
     rank_grouped_items,
 };
 use bailiwick_core::report::CreatorDebts;
@@ -67,15 +70,15 @@ use playback::Playback;
 use row::RequestedRow;
 use sources::{FollowedSource, prefer_languages};
 
-/// The size of a catalog from which a ranking may take as long as Raft waits for a heartbeat.
+/// The catalog size from which a ranking can take long enough to delay Raft's heartbeats.
 const LONG_RANKING_ITEMS_MIN: usize = 50_000;
 
-/// The released counts of what earlier results have shown.
+/// The counts of what earlier results have shown, as far as the privacy threshold releases them.
 #[derive(Clone, Copy, Default)]
 pub struct ReleasedExposure<'a> {
-    /// The showings and clicks of explored items.
+    /// The impressions and clicks of explored items.
     pub item_trials: Option<&'a ItemTrials>,
-    /// The debts of the requested row to creators.
+    /// The exposure that the requested row owes to creators.
     pub creator_debts: Option<&'a Arc<CreatorDebts>>,
 }
 
@@ -83,9 +86,9 @@ pub struct ReleasedExposure<'a> {
 pub struct RecommendationInput<'a> {
     /// The decision that grants the signals.
     pub decision: &'a Decision,
-    /// The strictest floors of the decision and of this domain.
+    /// The privacy thresholds: the stricter of the decision's and this domain's.
     pub floors: CountFloors,
-    /// The checked request.
+    /// The validated request.
     pub query: &'a RecommendQuery,
     /// The time of the request. All steps use the same time.
     pub now: UnixMillis,
@@ -99,9 +102,9 @@ pub struct RecommendationInput<'a> {
     pub disclosure: HistoryDisclosure,
     /// The items of earlier pages.
     pub shown: &'a ShownItems,
-    /// Released popularity of this domain, best first.
+    /// The released popularity counts of this domain, best first.
     pub popular: &'a PopularItems,
-    /// Released exposure of this domain.
+    /// The released exposure counts of this domain.
     pub exposure: ReleasedExposure<'a>,
     /// The node's objectives besides relevance. A row may have its own.
     pub objectives: SlateObjectives,
@@ -112,7 +115,8 @@ pub struct RecommendationInput<'a> {
 }
 
 impl RecommendationInput<'_> {
-    /// Returns whether the user's interest in an item may shape the slate. A sensitive item needs `sen`.
+    /// Returns whether the user's interest in an item may shape the slate. For a sensitive item, that
+    /// needs [`Signal::Sensitive`].
     fn can_use_item(&self, catalog: &CatalogView<'_>, index: ItemIndex) -> bool {
         self.decision.granted_signals.contains(Signal::Sensitive) || !catalog.is_sensitive(index)
     }
@@ -121,6 +125,7 @@ impl RecommendationInput<'_> {
         self.decision.variant.required_signals().contains(Signal::Context)
     }
 
+    /// Returns the indices of those of `items` that exist and may shape the slate.
     fn find_usable_items(&self, catalog: &CatalogView<'_>, items: &[ItemId]) -> Vec<ItemIndex> {
         let mut indices = ids_to_indices(catalog, items);
         indices.retain(|index| self.can_use_item(catalog, *index));
@@ -136,56 +141,127 @@ pub fn recommend_items(
     if request.decision.variant == AlgorithmVariant::Silent {
         return RankingResult::default();
     }
-    let rank = |request: &RecommendationInput<'_>| {
-        run_ranking(catalog.len(), || rank_catalog(request, catalog))
-    };
-    shared::find_shared_slate(request, catalog, &rank).unwrap_or_else(|| rank(request))
+
+    match shared::find_shared_slate(request, catalog, &|request| rank_catalog(request, catalog)) {
+        Some(result) => result,
+        None => rank_catalog(request, catalog),
+    }
 }
 
-/// Runs a ranking. In a large catalog, the calling thread first hands its other tasks to another thread. Among them are
-/// the heartbeats of Raft, and a late heartbeat would cost this node its groups.
+/// Ranks the catalog without looking for a shared slate.
+fn rank_catalog(request: &RecommendationInput<'_>, catalog: &CatalogView<'_>) -> RankingResult {
+    run_ranking(catalog.len(), || {
+        let evidence = Evidence::from_served(catalog, request.floors);
+        rank_row(request, RequestedRow::resolve(request, catalog), evidence)
+    })
+}
+
+/// Runs a ranking. In a large catalog, the calling thread first hands its other tasks to another thread. Raft's
+/// heartbeats are among them, and a late heartbeat would cost this node the leadership of its groups.
 fn run_ranking<T>(catalog_len: usize, ranking: impl FnOnce() -> T) -> T {
-    let has_threads = |runtime: Handle| runtime.runtime_flavor() == RuntimeFlavor::MultiThread;
-    if catalog_len >= LONG_RANKING_ITEMS_MIN && Handle::try_current().is_ok_and(has_threads) {
+    if catalog_len >= LONG_RANKING_ITEMS_MIN
+        && let Ok(runtime) = Handle::try_current()
+        && runtime.runtime_flavor() == RuntimeFlavor::MultiThread
+    {
         block_in_place(ranking)
     } else {
         ranking()
     }
 }
 
-fn rank_catalog(request: &RecommendationInput<'_>, catalog: &CatalogView<'_>) -> RankingResult {
-    let evidence = Evidence::from_served(catalog, request.floors);
-    rank_row(request, RequestedRow::resolve(request, catalog), evidence)
-}
-
+/// Assembles the sources, filters and scorer for one row of recommendations, and ranks the items with them.
 fn rank_row(
     request: &RecommendationInput<'_>,
     row: RequestedRow<'_>,
     evidence: Evidence<'_>,
 ) -> RankingResult {
     let catalog = evidence.catalog;
-    // The ranking uses only the signals of the variant, even if more are granted. So the variant's name is true.
-    let granted = request.decision.variant.required_signals();
-    let plan = RankingPlan::from_request(request, &row, &evidence, granted);
+
+    // The response names the variant, so the ranking uses only the variant's signals, even if more are granted.
+    let signals = request.decision.variant.required_signals();
+    let plan = RankingPlan::from_request(request, &row, &evidence, signals);
     if plan.passing.as_ref().is_some_and(|passing| passing.count() == 0) {
         return RankingResult::default();
     }
+    let mut ranking_request = build_ranking_request(request, &row, &plan, signals);
+
+    let learned_blends = evidence.lists.map(|lists| lists.blends()).unwrap_or_default();
+    let blends = row.choose_blends(&plan, learned_blends);
+    let scorer = plan.build_scorer(&blends).for_request(request, &row);
+
+    let playback = if row.kind == RowKind::Continue || !catalog.series().is_empty() {
+        Some(Playback::new(request, row.kind, catalog, plan.passing.clone()))
+    } else {
+        None
+    };
+    let languages = LanguagePreference::from_request(request, &row, &plan);
+    let mut sources = plan.build_sources(request, &blends, playback.as_ref());
+    if let Some(languages) = &languages {
+        sources = prefer_languages(sources, catalog, languages);
+    }
+
+    let hidden = HiddenItems::from_request(request, &row, &evidence, playback.as_ref());
+    let groups = GroupRule::from_request(request, catalog).map(|rule| {
+        ItemGroups::new(request, rule, catalog, playback.as_ref(), hidden.list_indices())
+    });
+    let grouping = groups.as_ref().map(|groups| groups as &dyn ItemGrouping);
+    let filters = build_filters(request, catalog, plan.passing.clone(), hidden);
+
+    let followed = if row::is_led_by_follows(request, row.kind) {
+        let follows = request.find_usable_items(catalog, &request.history.follows);
+        FollowedSource::from_follows(catalog, &follows, &filters, ranking_request.limit)
+    } else {
+        None
+    };
+    let is_following_feed = followed.is_some();
+    if let Some(followed) = followed {
+        // The user has chosen this feed, so neither the operator nor exploration may reorder it.
+        ranking_request.objectives = ObjectiveContext::default();
+        ranking_request.exploration = ExplorationOptions::default();
+        ranking_request.pins = Vec::new();
+        sources.push(Box::new(followed));
+    }
+
+    let mut result =
+        rank_grouped_items(&ranking_request, &sources, &filters, &scorer, catalog, grouping);
+    if is_following_feed {
+        FollowedSource::order_slate(&mut result.items);
+    }
+
+    add_unweighted_parameters(&mut result, catalog, languages.as_ref());
+    hide_sensitive_seeds(&mut result, request, catalog);
+    result
+}
+
+fn build_ranking_request(
+    request: &RecommendationInput<'_>,
+    row: &RequestedRow<'_>,
+    plan: &RankingPlan<'_>,
+    signals: SignalSet,
+) -> RankingRequest {
+    let catalog = plan.evidence.catalog;
+
     let objectives = row.definition.objectives.unwrap_or(request.objectives);
-    let preferred_categories = if objectives.has_calibration() {
+    let target_distribution = if objectives.has_calibration() {
         plan.preferred_categories()
     } else {
         CategoryDistribution::default()
     };
-    let mut rules = RankingRequest {
-        granted_signals: granted,
+    let location = if objectives.has_nearness() && signals.contains(Signal::Context) {
+        Some(request.location.clone())
+    } else {
+        None
+    };
+
+    RankingRequest {
+        granted_signals: signals,
         limit: usize::try_from(request.query.limit).unwrap_or(usize::MAX),
-        constraints: slate_constraints(request.decision, &plan),
+        constraints: slate_constraints(request.decision, plan),
         objectives: ObjectiveContext {
             objectives,
-            target_distribution: preferred_categories,
+            target_distribution,
             now: request.now,
-            location: (objectives.has_nearness() && granted.contains(Signal::Context))
-                .then(|| request.location.clone()),
+            location,
             creator_debts: request.exposure.creator_debts.cloned(),
         },
         exploration: if row.is_explorable(request) {
@@ -194,60 +270,59 @@ fn rank_row(
             ExplorationOptions::default()
         },
         pins: row.list_pins(request, catalog),
-    };
-    let blends =
-        row.choose_blends(&plan, evidence.lists.map(|lists| lists.blends()).unwrap_or_default());
-    let scorer = plan.build_scorer(&blends).for_request(request, &row);
-    let playback = (row.kind == RowKind::Continue || !catalog.series().is_empty())
-        .then(|| Playback::new(request, row.kind, catalog, plan.passing.clone()));
-    let languages = LanguagePreference::from_request(request, &row, &plan);
-    let mut sources = plan.build_sources(request, &blends, playback.as_ref());
-    if let Some(languages) = &languages {
-        sources = prefer_languages(sources, catalog, languages);
     }
-    let hidden = HiddenItems::from_request(request, &row, &evidence, playback.as_ref());
-    let groups = GroupRule::from_request(request, catalog).map(|rule| {
-        ItemGroups::new(request, rule, catalog, playback.as_ref(), hidden.list_indices())
-    });
-    let groups = groups.as_ref().map(|groups| groups as &dyn ItemGrouping);
-    let filters = build_filters(request, catalog, plan.passing.clone(), hidden);
-    let mut result = if row::is_led_by_follows(request, row.kind)
-        && let follows = request.find_usable_items(catalog, &request.history.follows)
-        && let Some(followed) =
-            FollowedSource::from_follows(catalog, &follows, &filters, rules.limit)
-    {
-        // Neither the operator's objectives nor chance may reorder such a list.
-        (rules.objectives, rules.exploration, rules.pins) = Default::default();
-        sources.push(Box::new(followed));
-        let mut result = rank_grouped_items(&rules, &sources, &filters, &scorer, catalog, groups);
-        FollowedSource::order_slate(&mut result.items);
-        result
-    } else {
-        rank_grouped_items(&rules, &sources, &filters, &scorer, catalog, groups)
-    };
-    if let Some(source) = languages.as_ref().and_then(|it| it.basis.name_parameter())
-        && !result.main_parameters.is_empty()
+}
+
+/// Adds the main parameters that shaped the slate without being a source: the guessed language, and counts from other
+/// domains.
+fn add_unweighted_parameters(
+    result: &mut RankingResult,
+    catalog: &CatalogView<'_>,
+    languages: Option<&LanguagePreference>,
+) {
+    if result.main_parameters.is_empty() {
+        return;
+    }
+
+    if let Some(languages) = languages
+        && let Some(source) = languages.basis.name_parameter()
     {
         result.main_parameters.push(RankingParameter { source, weight: 0.0 });
     }
-    let has_foreign_score = |item: &ScoredItem| {
+
+    let uses_other_domains = result.items.iter().any(|item| {
         item.contributions.iter().any(|(score, _)| is_from_elsewhere(catalog, item.index, score))
-    };
-    if !result.main_parameters.is_empty() && result.items.iter().any(has_foreign_score) {
+    });
+    if uses_other_domains {
         result.main_parameters.push(RankingParameter { source: "other_regions", weight: 0.0 });
     }
-    // A sensitive item in view brings similar ones, but no reason names it.
-    for (score, _) in result.items.iter_mut().flat_map(|item| &mut item.contributions) {
-        score.explanation_item.take_if(|index| !request.can_use_item(catalog, *index));
+}
+
+/// Removes sensitive items from the explanations. A sensitive item in view still retrieves similar ones, but no reason
+/// may name it.
+fn hide_sensitive_seeds(
+    result: &mut RankingResult,
+    request: &RecommendationInput<'_>,
+    catalog: &CatalogView<'_>,
+) {
+    for item in &mut result.items {
+        for (score, _) in &mut item.contributions {
+            if let Some(seed) = score.explanation_item
+                && !request.can_use_item(catalog, seed)
+            {
+                score.explanation_item = None;
+            }
+        }
     }
-    result
 }
 
 fn slate_constraints(decision: &Decision, plan: &RankingPlan<'_>) -> SlateConstraints {
     if is_planted(Mutant::ForgetFloors) {
         return SlateConstraints::default();
     }
-    // Alternatives are alike on purpose. Without a seed in view, `similar` is a feed like any other.
+
+    // Alternatives to an item are alike on purpose, so they need no diversity. Without an item in view, `similar` is a
+    // feed like any other.
     let has_alternatives = plan.row_kind == RowKind::Similar && plan.occasion() == Occasion::InView;
     SlateConstraints {
         diversity: if has_alternatives { 0.0 } else { decision.diversity_floor() },
@@ -255,6 +330,7 @@ fn slate_constraints(decision: &Decision, plan: &RankingPlan<'_>) -> SlateConstr
     }
 }
 
+/// Returns the indices of the items that the catalog has, and skips unknown ids.
 fn ids_to_indices<'a>(
     catalog: &CatalogView<'_>,
     items: impl IntoIterator<Item = &'a ItemId>,

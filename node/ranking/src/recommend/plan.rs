@@ -1,5 +1,6 @@
 //! The plan of one ranking: which seeds lead it, and which sources are asked.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bailiwick_core::ids::UnixMillis;
@@ -16,31 +17,31 @@ use super::playback::Playback;
 use super::popular::PopularityScores;
 use super::row::RequestedRow;
 use super::seeded::{SearchBounds, SeededSource};
-use super::seeds::SeedItems;
+use super::seeds::{SeedItem, SeedItems};
+use super::source_table::{SEEDED_KINDS, SeededKind};
 use super::sources::{
     AgainSource, BoostSource, CallerOrderSource, CategorySource, EditorialSource, InterestSource,
     KindSource, LatestSource, OwnPurchases, PopularSource, QuerySource, RepeatSource, ReturnSource,
     RowKinship, SalesSource, TrendSource,
 };
 use super::{PastInteraction, RecommendationInput, ids_to_indices};
-use crate::catalog::PassingItems;
-use crate::recommend::source_table::{SEEDED_KINDS, SeededKind};
+use crate::catalog::{CatalogView, PassingItems};
 
 /// The weight of the profile beside a session.
 const BESIDE_SESSION_SHARE: f32 = 0.5;
 /// The least weight of `rising` for a feed's profile. Its weights are learned from the play that came seconds later, but a
 /// profile alone ranks the next visit.
 const FEED_RISING_MIN: f32 = 0.15;
-/// The weight of the profile and of the session in the order of an item's slate.
+/// The weight of the profile and of the session beside an item in view, where they only reorder the slate.
 const ORDERING_SHARE: f32 = 0.25;
 
 /// The weight of texts in `similar`.
 pub(super) const SIMILAR_TEXTS_WEIGHT: f32 = 0.1;
 
-/// The seeds of one ranking.
+/// The seeds of one ranking, with everything else that decides its sources and their weights.
 pub(super) struct RankingPlan<'a> {
     pub(super) evidence: &'a Evidence<'a>,
-    /// The seeds that the variant allows. None is empty, and the first leads.
+    /// The seeds that the variant allows. No set is empty. The first one *leads*: it decides the occasion.
     seed_sets: Vec<Arc<SeedItems>>,
     /// All items of the history, if the request hides them.
     seen: Option<ItemSet>,
@@ -63,9 +64,16 @@ pub(super) struct RankingPlan<'a> {
 impl<'a> RankingPlan<'a> {
     pub(super) fn new(evidence: &'a Evidence<'a>, mut seed_sets: Vec<Arc<SeedItems>>) -> Self {
         seed_sets.retain(|seeds| !seeds.items.is_empty());
-        let leading = seed_sets.first().filter(|seeds| seeds.occasion != Occasion::Profile);
-        let latest = leading.and_then(|seeds| seeds.items.first());
-        let trend_share = latest.map_or(1.0, |seed| evidence.trend_share_beside(seed.index));
+
+        let trend_share = if let Some(leading) = seed_sets.first()
+            && leading.occasion != Occasion::Profile
+            && let Some(latest) = leading.items.first()
+        {
+            evidence.trend_share_beside(latest.index)
+        } else {
+            1.0
+        };
+
         Self {
             evidence,
             seed_sets,
@@ -91,17 +99,25 @@ impl<'a> RankingPlan<'a> {
         let mut seed_sets = if RequestedRow::is_plain(row.kind) {
             Vec::new()
         } else {
-            Self::list_seed_sets(request, row.kind, evidence).into()
+            list_seed_sets(request, row.kind, evidence).into()
         };
         seed_sets.retain(|seeds| granted.contains(seeds.signal) && !seeds.items.is_empty());
+
         // In `for_you` the items in view lead only if nothing else is known.
         if row.kind == RowKind::ForYou && seed_sets.len() > 1 {
             seed_sets.retain(|seeds| seeds.occasion != Occasion::InView);
         }
-        let session = seed_sets.first().filter(|seeds| seeds.occasion == Occasion::Session);
-        let returning = session.filter(|_| row.is_hiding_nothing(request));
+
+        let returning = match seed_sets.first() {
+            Some(seeds)
+                if seeds.occasion == Occasion::Session && row.is_hiding_nothing(request) =>
+            {
+                Some(seeds.items.iter().map(|seed| seed.index).collect())
+            }
+            _ => None,
+        };
         let plan = Self {
-            returning: returning.map(|seeds| seeds.items.iter().map(|seed| seed.index).collect()),
+            returning,
             passing: find_passing_items(request, row, evidence.catalog),
             seen: find_seen_items(request, row, evidence.catalog),
             boosts: &row.boosts,
@@ -112,30 +128,34 @@ impl<'a> RankingPlan<'a> {
         if !row.ranks_by_purchases(request) {
             return plan;
         }
-        let can_use = |index| request.can_use_item(evidence.catalog, index);
-        plan.with_purchases(&request.history.behavior, request.faded_to(), can_use)
+
+        plan.with_purchases(&request.history.behavior, request.faded_to(), |index| {
+            request.can_use_item(evidence.catalog, index)
+        })
     }
 
     pub(super) fn for_row(self, row_kind: RowKind) -> Self {
-        let has_kinds = matches!(row_kind, RowKind::Similar | RowKind::Together | RowKind::Cart);
-        let in_view =
-            self.seed_sets.first().filter(|seeds| has_kinds && seeds.occasion == Occasion::InView);
-        let kinship = in_view.map(|seeds| RowKinship::new(row_kind, self.evidence, seeds));
+        let uses_kinds = matches!(row_kind, RowKind::Similar | RowKind::Together | RowKind::Cart);
+        let kinship = match self.seed_sets.first() {
+            Some(seeds) if uses_kinds && seeds.occasion == Occasion::InView => {
+                Some(RowKinship::new(row_kind, self.evidence, seeds))
+            }
+            _ => None,
+        };
         Self { kinship, row_kind, ..self }
     }
 
-    /// Adds the user's purchases. Only `again` wants those that other customers don't repeat.
+    /// Adds the user's purchases. Items that other customers don't buy again count only in the row `again`.
     pub(super) fn with_purchases(
         self,
         history: &[PastInteraction],
         now: UnixMillis,
         can_use: impl Fn(ItemIndex) -> bool,
     ) -> Self {
-        let is_wanted = |index| {
+        let purchases = OwnPurchases::from_history(history, self.evidence, now, &|index| {
             can_use(index)
                 && (self.row_kind == RowKind::Again || self.evidence.is_bought_again(index))
-        };
-        let purchases = OwnPurchases::from_history(history, self.evidence, now, &is_wanted);
+        });
         Self { purchases, ..self }
     }
 
@@ -158,60 +178,25 @@ impl<'a> RankingPlan<'a> {
         }
     }
 
-    fn list_seed_sets(
-        request: &RecommendationInput<'_>,
-        kind: RowKind,
-        evidence: &Evidence<'_>,
-    ) -> [Arc<SeedItems>; 3] {
-        let catalog = evidence.catalog;
-        let history = request.history;
-        let (signal, behavior) = match request.decision.variant {
-            AlgorithmVariant::ExplicitOnly => (Signal::Explicit, &[][..]),
-            _ => (Signal::Behavior, &history.behavior[..]),
-        };
-        // A blocked item is no seed. A dislike blocks too, and still counts against items like it.
-        let blocked = find_blocked_items(request, catalog);
-        let profile = Arc::clone(request.resolve_history(catalog).seeds.get_or_init(|| {
-            let interactions = history.explicit.iter().chain(behavior).filter(|own| {
-                own.weight < 0.0
-                    || blocked.as_slice().is_empty()
-                    || catalog.find_index(&own.item).is_some_and(|index| !blocked.contains(index))
-            });
-            let mut seeds =
-                SeedItems::from_history(signal, interactions, catalog, request.faded_to());
-            seeds.items.retain(|seed| request.can_use_item(catalog, seed.index));
-            Arc::new(seeds)
-        }));
-        let mut session = request.find_usable_items(catalog, &request.query.session);
-        session.retain(|index| !blocked.contains(*index));
-        let session = SeedItems::from_session(&session);
-        let item = &request.query.item;
-        let uses_cart = kind == RowKind::Cart || item.is_none();
-        let cart = if uses_cart { request.query.items.as_slice() } else { &[] };
-        // An item that nothing is related to would lead a slate of popular items.
-        let mut in_view = ids_to_indices(catalog, item.iter().chain(cart));
-        let mut seen = std::collections::BTreeSet::new();
-        let has_alternatives =
-            |index| kind == RowKind::Similar && catalog.texts().has_alternatives(index);
-        in_view.retain(|index| {
-            seen.insert(*index) && (evidence.has_neighbors(*index) || has_alternatives(*index))
-        });
-        [SeedItems::from_viewed_items(in_view).into(), session.into(), profile]
-    }
-
     pub(super) fn occasion(&self) -> Occasion {
         self.seed_sets.first().map_or(Occasion::NoSeeds, |seeds| seeds.occasion)
     }
 
     /// Returns the seeds that the variant allows, the leading ones first.
-    pub(super) fn list_seeds(&self) -> impl Iterator<Item = &SeedItems> {
+    pub(super) fn list_seeds(&self) -> impl DoubleEndedIterator<Item = &SeedItems> {
         self.seed_sets.iter().map(Arc::as_ref)
     }
 
-    /// Returns whether no list knows any of the leading seeds.
+    fn leading_seeds(&self) -> &[SeedItem] {
+        match self.seed_sets.first() {
+            Some(seeds) => &seeds.items,
+            None => &[],
+        }
+    }
+
+    /// Returns whether no item-to-item table has any of the leading seeds, as in a cold start.
     pub(super) fn has_only_cold_seeds(&self) -> bool {
-        let mut seeds = self.seed_sets.first().into_iter().flat_map(|seeds| &seeds.items);
-        !seeds.any(|seed| self.evidence.has_lists(seed.index))
+        !self.leading_seeds().iter().any(|seed| self.evidence.has_lists(seed.index))
     }
 
     /// Returns the weight of uploaded vectors in `similar`, 0 to 1.
@@ -219,6 +204,7 @@ impl<'a> RankingPlan<'a> {
         if self.row_kind != RowKind::Similar || !self.has_leading_vector() {
             return 0.0;
         }
+
         let share = self.vector_share.unwrap_or_else(|| self.evidence.catalog.vector_share());
         (SIMILAR_TEXTS_WEIGHT * share / (1.0 - share)).min(1.0)
     }
@@ -226,34 +212,37 @@ impl<'a> RankingPlan<'a> {
     /// Returns whether the users' histories put other items next to one of the leading seeds.
     pub(super) fn has_leading_neighbors(&self) -> bool {
         let Some(lists) = self.evidence.lists else { return false };
-        let mut seeds = self.seed_sets.first().into_iter().flat_map(|seeds| &seeds.items);
-        seeds.any(|seed| lists.has_neighbors(NeighborKind::Adjacent, seed.index))
+        self.leading_seeds()
+            .iter()
+            .any(|seed| lists.has_neighbors(NeighborKind::Adjacent, seed.index))
     }
 
     /// Returns whether one of the leading seeds has an uploaded vector.
     fn has_leading_vector(&self) -> bool {
-        let mut seeds = self.seed_sets.first().into_iter().flat_map(|seeds| &seeds.items);
-        seeds.any(|seed| self.evidence.catalog.vector(seed.index).is_some())
+        self.leading_seeds().iter().any(|seed| self.evidence.catalog.vector(seed.index).is_some())
     }
 
     /// Returns the mix of categories in the user's history, or else in the session.
     pub(super) fn preferred_categories(&self) -> CategoryDistribution {
-        let personal =
-            self.seed_sets.iter().rev().filter(|seeds| seeds.occasion != Occasion::InView);
-        let mut mixes = personal.map(|seeds| {
-            CategoryDistribution::from_items(self.evidence.catalog, seeds.weighted_items())
-        });
-        mixes.find(|mix| !mix.is_empty()).unwrap_or_default()
+        self.list_seeds()
+            .rev()
+            .filter(|seeds| seeds.occasion != Occasion::InView)
+            .map(|seeds| {
+                CategoryDistribution::from_items(self.evidence.catalog, seeds.weighted_items())
+            })
+            .find(|distribution| !distribution.is_empty())
+            .unwrap_or_default()
     }
 
+    /// Returns each seeded source that this ranking has seeds for, with those seeds.
     pub(super) fn list_seeded_kinds(
         &self,
     ) -> impl Iterator<Item = (&'static SeededKind, &SeedItems)> {
-        self.seed_sets.iter().flat_map(|seeds| {
+        self.list_seeds().flat_map(|seeds| {
             SEEDED_KINDS
                 .iter()
                 .filter(|kind| kind.occasion == seeds.occasion)
-                .map(move |kind| (kind, &**seeds))
+                .map(move |kind| (kind, seeds))
         })
     }
 
@@ -272,56 +261,75 @@ impl<'a> RankingPlan<'a> {
         blends: &Blends,
         popular: Arc<PopularityScores>,
     ) -> Vec<Box<dyn CandidateSource + 's>> {
+        let passing = self.passing.as_ref();
         let mut sources: Vec<Box<dyn CandidateSource>> = Vec::new();
-        let has_weight = |part| self.weigh_part(part, blends) > 0.0;
+
         if let Some(kinship) = &self.kinship {
-            sources.push(Box::new(KindSource::new(kinship, self.passing.as_ref())));
+            sources.push(Box::new(KindSource::new(kinship, passing)));
         }
-        if has_weight(BlendPart::Popular) {
-            let catalog = self.evidence.catalog;
-            sources.push(Box::new(PopularSource::new(catalog, popular, self.passing.as_ref())));
+        if self.has_weight(BlendPart::Popular, blends) {
+            sources.push(Box::new(PopularSource::new(self.evidence.catalog, popular, passing)));
         }
-        if has_weight(BlendPart::Rising) {
+        if self.has_weight(BlendPart::Rising, blends) {
             sources.push(Box::new(TrendSource::for_rising(self.evidence, self.trend_share)));
         }
-        if has_weight(BlendPart::New) {
+        if self.has_weight(BlendPart::New, blends) {
             sources.push(Box::new(TrendSource::for_new(self.evidence)));
         }
-        if has_weight(BlendPart::Sales) {
+        if self.has_weight(BlendPart::Sales, blends) {
             sources.push(Box::new(SalesSource(self.evidence)));
         }
-        if !self.purchases.is_empty() && has_weight(BlendPart::Repeats) {
+        if !self.purchases.is_empty() && self.has_weight(BlendPart::Repeats, blends) {
             let only_scores = self.occasion() == Occasion::InView;
             sources.push(Box::new(RepeatSource { purchases: &self.purchases, only_scores }));
         }
-        if let Some(session) = self.seed_sets.first().filter(|_| self.returning.is_some()) {
+        if self.returning.is_some()
+            && let Some(session) = self.seed_sets.first()
+        {
             sources.push(Box::new(ReturnSource(session)));
         }
-        let mut fits = Vec::new();
-        for (kind, seeds) in
-            self.list_seeded_kinds().filter(|(kind, _)| self.weigh_seeded_kind(kind, blends) > 0.0)
-        {
-            let only_reorders =
-                self.occasion() == Occasion::InView && kind.occasion != Occasion::InView;
-            let bounds = SearchBounds {
-                passing: self.passing.as_ref(),
-                seen: if kind.occasion == Occasion::Profile { self.seen.as_ref() } else { None },
-                returning: self.returning.as_ref(),
-            };
-            let source = SeededSource::new(kind, self.evidence, seeds, bounds, only_reorders)
-                .with_word_parts(
-                    self.row_kind == RowKind::Similar && kind.occasion == Occasion::InView,
-                );
-            fits.push(source);
-        }
-        SeededSource::let_texts_stand_in(&mut fits);
-        for source in fits {
+
+        for source in self.build_seeded_sources(blends) {
             sources.push(Box::new(source));
         }
         sources
     }
 
-    /// Returns all sources of a request but the followed items.
+    fn has_weight(&self, part: BlendPart, blends: &Blends) -> bool {
+        self.weigh_part(part, blends) > 0.0
+    }
+
+    fn build_seeded_sources(&self, blends: &Blends) -> Vec<SeededSource<'_>> {
+        let mut sources = Vec::new();
+        for (kind, seeds) in self.list_seeded_kinds() {
+            if self.weigh_seeded_kind(kind, blends) > 0.0 {
+                sources.push(self.build_seeded_source(kind, seeds));
+            }
+        }
+
+        SeededSource::link_text_fallbacks(&mut sources);
+        sources
+    }
+
+    fn build_seeded_source<'s>(
+        &'s self,
+        kind: &'static SeededKind,
+        seeds: &'s SeedItems,
+    ) -> SeededSource<'s> {
+        let bounds = SearchBounds {
+            passing: self.passing.as_ref(),
+            seen: if kind.occasion == Occasion::Profile { self.seen.as_ref() } else { None },
+            returning: self.returning.as_ref(),
+        };
+        let is_in_view = kind.occasion == Occasion::InView;
+        // An item in view chooses the slate. The session and the profile then only reorder it.
+        let only_reorders = self.occasion() == Occasion::InView && !is_in_view;
+
+        SeededSource::new(kind, self.evidence, seeds, bounds, only_reorders)
+            .with_word_parts(self.row_kind == RowKind::Similar && is_in_view)
+    }
+
+    /// Returns all sources of a request, except that of the followed creators.
     pub(super) fn build_sources<'s>(
         &'s self,
         request: &'s RecommendationInput<'_>,
@@ -329,43 +337,53 @@ impl<'a> RankingPlan<'a> {
         playback: Option<&Playback<'_>>,
     ) -> Vec<Box<dyn CandidateSource + 's>> {
         let catalog = self.evidence.catalog;
+        let query = request.query;
         let passing = self.passing.as_ref();
         let popular = request.popular.find_scores(catalog);
-        // The source that fills the slate searches all items. So it comes first, and the others know if few items pass.
+        let has_candidates = query.candidates.is_some();
         let mut sources: Vec<Box<dyn CandidateSource>> = Vec::new();
-        let fills = request.query.candidates.is_none();
-        if let Some(candidates) = &request.query.candidates {
+
+        // The source that fills the slate searches all items. It comes first, so that the others know if few items pass.
+        if let Some(candidates) = &query.candidates {
             sources.push(Box::new(CallerOrderSource::new(ids_to_indices(catalog, candidates))));
         }
-        match self.row_kind {
-            RowKind::New => sources.push(Box::new(LatestSource { catalog, passing })),
-            kind if kind.is_own_history() && fills => {}
-            _ => sources.push(Box::new(EditorialSource { catalog, passing, fills })),
+        if self.row_kind == RowKind::New {
+            sources.push(Box::new(LatestSource { catalog, passing }));
+        } else if has_candidates || !self.row_kind.is_own_history() {
+            sources.push(Box::new(EditorialSource { catalog, passing, fills: !has_candidates }));
         }
+
         if self.row_kind.is_own_history() {
-            sources.push(Box::new(match playback.filter(|_| self.row_kind == RowKind::Continue) {
-                Some(playback) => AgainSource::from_playback(playback),
-                None => AgainSource::new(request, self, &blends.get(Occasion::Again)),
-            }));
-            // The other sources would bring items that are not the user's.
-            if request.query.candidates.is_none() {
+            let source = match playback {
+                Some(playback) if self.row_kind == RowKind::Continue => {
+                    AgainSource::from_playback(playback)
+                }
+                _ => AgainSource::new(request, self, &blends.get(Occasion::Again)),
+            };
+            sources.push(Box::new(source));
+
+            // The other sources would retrieve items that are not in the user's history.
+            if !has_candidates {
                 return sources;
             }
         }
+
         if !RequestedRow::is_plain(self.row_kind) {
-            let interests = &request.history.interests;
-            let only_reorders = self.occasion() == Occasion::InView;
-            let popular = || Arc::clone(&popular);
-            let source = InterestSource { catalog, interests, popular: popular(), only_reorders };
-            sources.push(Box::new(source));
-            if let Some(category) = &request.query.category
+            sources.push(Box::new(InterestSource {
+                catalog,
+                interests: &request.history.interests,
+                only_reorders: self.occasion() == Occasion::InView,
+                popular: Arc::clone(&popular),
+            }));
+            if let Some(category) = &query.category
                 && self.kinship.is_none()
             {
-                sources.push(Box::new(CategorySource { catalog, category, popular: popular() }));
+                let popular = Arc::clone(&popular);
+                sources.push(Box::new(CategorySource { catalog, category, popular }));
             }
         }
 
-        if let Some(words) = &request.query.words {
+        if let Some(words) = &query.words {
             sources.push(Box::new(QuerySource::new(catalog.texts(), words, passing)));
         }
         if !self.boosts.is_empty() {
@@ -374,4 +392,70 @@ impl<'a> RankingPlan<'a> {
         sources.extend(self.build_blend_sources(blends, popular));
         sources
     }
+}
+
+/// Returns the seeds from the items in view, the session and the profile, in the order in which they lead.
+fn list_seed_sets(
+    request: &RecommendationInput<'_>,
+    row_kind: RowKind,
+    evidence: &Evidence<'_>,
+) -> [Arc<SeedItems>; 3] {
+    let catalog = evidence.catalog;
+    let blocked = find_blocked_items(request, catalog);
+
+    let history = request.resolve_history(catalog);
+    let profile =
+        history.seeds.get_or_init(|| Arc::new(build_profile_seeds(request, catalog, &blocked)));
+
+    let mut session_items = request.find_usable_items(catalog, &request.query.session);
+    session_items.retain(|&index| !blocked.contains(index));
+    let session = SeedItems::from_session(&session_items);
+
+    let in_view = build_in_view_seeds(request, row_kind, evidence);
+    [Arc::new(in_view), Arc::new(session), Arc::clone(profile)]
+}
+
+fn build_profile_seeds(
+    request: &RecommendationInput<'_>,
+    catalog: &CatalogView<'_>,
+    blocked: &ItemSet,
+) -> SeedItems {
+    let history = request.history;
+    let (signal, behavior) = match request.decision.variant {
+        AlgorithmVariant::ExplicitOnly => (Signal::Explicit, &[][..]),
+        _ => (Signal::Behavior, history.behavior.as_slice()),
+    };
+
+    // A blocked item is no seed. A dislike also blocks its item, but it stays, because it counts against similar items.
+    let interactions = history.explicit.iter().chain(behavior).filter(|interaction| {
+        interaction.weight < 0.0
+            || blocked.is_empty()
+            || catalog.find_index(&interaction.item).is_some_and(|index| !blocked.contains(index))
+    });
+
+    let mut seeds = SeedItems::from_history(signal, interactions, catalog, request.faded_to());
+    seeds.items.retain(|seed| request.can_use_item(catalog, seed.index));
+    seeds
+}
+
+fn build_in_view_seeds(
+    request: &RecommendationInput<'_>,
+    row_kind: RowKind,
+    evidence: &Evidence<'_>,
+) -> SeedItems {
+    let catalog = evidence.catalog;
+    let query = request.query;
+    let uses_cart = row_kind == RowKind::Cart || query.item.is_none();
+    let cart = if uses_cart { query.items.as_slice() } else { &[] };
+
+    let mut in_view = ids_to_indices(catalog, query.item.iter().chain(cart));
+    let mut seen = BTreeSet::new();
+    in_view.retain(|&index| seen.insert(index));
+
+    // An item that nothing is related to must not lead, or the slate would have only popular items.
+    in_view.retain(|&index| {
+        evidence.has_neighbors(index)
+            || (row_kind == RowKind::Similar && catalog.texts().has_alternatives(index))
+    });
+    SeedItems::from_viewed_items(in_view)
 }

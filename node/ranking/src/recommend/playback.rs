@@ -53,7 +53,7 @@ impl<'a> Playback<'a> {
         let mut playback = Self { catalog, filters, due: Vec::new(), offers: RefCell::default() };
         let stored = list_stored_plays(request, catalog);
         let is_finished: BTreeMap<_, _> =
-            stored.iter().map(|it| (it.index, it.is_finished)).collect();
+            stored.iter().map(|play| (play.index, play.is_finished)).collect();
         let mut plays = list_current_items(request, kind, catalog);
         // Beside an episode that is playing, other rows offer the next one.
         if kind == RowKind::Continue {

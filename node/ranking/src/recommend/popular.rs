@@ -87,7 +87,7 @@ impl From<Vec<(ItemId, f64)>> for PopularItems {
 impl PopularItems {
     /// Creates the popular items of the counters and of the lists. `counted` is `None` on a node that lacks some groups.
     pub fn new(counted: Option<Vec<(ItemId, f64)>>, floors: CountFloors) -> Self {
-        let are_all = counted.as_ref().is_some_and(|it| it.len() < LEADING_POPULAR_ITEMS_MAX);
+        let are_all = counted.as_ref().is_some_and(|items| items.len() < LEADING_POPULAR_ITEMS_MAX);
         let users_min = (!are_all).then_some(floors.k_min);
         let listed = ListedAccess { users_min, floors: Some(floors) };
         Self { listed, ..Self::from(counted.unwrap_or_default()) }
@@ -252,7 +252,7 @@ impl PopularityCache {
         count: impl FnOnce() -> Option<Vec<(ItemId, f64)>>,
     ) -> Arc<PopularItems> {
         let began = Instant::now();
-        if let Some(cached) = self.lists.lock().iter_mut().find(|it| it.floors == floors)
+        if let Some(cached) = self.lists.lock().iter_mut().find(|entry| entry.floors == floors)
             && cached.lists_ms == lists_ms
         {
             let age = began.saturating_duration_since(cached.began);

@@ -162,7 +162,7 @@ impl QualityTest {
         let orders_min = Self::find_orders_min(self.floors.k_min);
         let mut rows = Vec::new();
         for kind in
-            TESTED_KINDS.into_iter().filter(|it| !self.is_of_plays || PLAYED_KINDS.contains(it))
+            TESTED_KINDS.into_iter().filter(|kind| !self.is_of_plays || PLAYED_KINDS.contains(kind))
         {
             let mut row = RowHits { row: kind.as_str().to_owned(), ..RowHits::default() };
             for order in &self.orders {

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use bailiwick_core::policy::{AlgorithmVariant, LocalHour, Ratio, Signal};
 use bailiwick_core::ranking::{Blend, BlendPart, Blends, Occasion, PinnedItem, SlateObjectives};
 use bailiwick_proto::validate::{
-    EventKind, EventKindSet, NamedRow, RecommendQuery, RowBoost, RowKind, RowPin, RowSchedule,
+    EventKind, EventKindSet, NamedRow, RecommendQuery, RowBoost, RowKind, RowSchedule,
 };
 
 use super::filters::find_passing_items;
@@ -30,7 +30,7 @@ pub(super) struct RequestedRow<'a> {
     pub(super) definition: Cow<'a, NamedRow>,
     /// The kind that is served. It is `for_you` if the signal of the row's own kind is not granted.
     pub(super) kind: RowKind,
-    /// The boosts that hold now.
+    /// The boosts that are active now.
     pub(super) boosts: Vec<&'a RowBoost>,
     /// Whether another domain can tell all items that could come. A missing or lowered one would then show it the history.
     pub(super) would_gaps_tell: bool,
@@ -106,7 +106,7 @@ impl<'a> RequestedRow<'a> {
         };
         let boosts = match definition {
             Cow::Borrowed(row) if !is_led_by_follows(request, row.kind) => {
-                row.boosts.iter().filter(|boost| holds(&boost.schedule, request)).collect()
+                row.boosts.iter().filter(|boost| is_active(&boost.schedule, request)).collect()
             }
             _ => Vec::new(),
         };
@@ -184,32 +184,36 @@ impl<'a> RequestedRow<'a> {
         query.fill.or(self.definition.fill).unwrap_or(by_default)
     }
 
-    /// Returns the pins that hold now. Their places count through all pages.
+    /// Returns the pins that are active now. Their places count through all pages.
     pub(super) fn list_pins(
         &self,
         request: &RecommendationInput<'_>,
         catalog: &CatalogView<'_>,
     ) -> Vec<PinnedItem> {
-        let in_view = request.query.item.iter().chain(&request.query.items);
-        let in_view =
-            if request.can_use_context() { ids_to_indices(catalog, in_view) } else { Vec::new() };
-        let is_on_page = |pin: &&RowPin| {
-            pin.with.is_empty()
-                || ids_to_indices(catalog, &pin.with).iter().any(|index| in_view.contains(index))
+        let query = request.query;
+        let in_view = if request.can_use_context() {
+            ids_to_indices(catalog, query.item.iter().chain(&query.items))
+        } else {
+            Vec::new()
         };
-        let pins = self
-            .definition
-            .pins
-            .iter()
-            .filter(|pin| holds(&pin.schedule, request))
-            .filter(is_on_page);
-        pins.filter_map(|pin| {
-            Some(PinnedItem {
-                index: catalog.find_index(&pin.item)?,
-                place: pin.place.saturating_sub(request.shown.len()),
-            })
-        })
-        .collect()
+
+        let mut pins = Vec::new();
+        for pin in &self.definition.pins {
+            if !is_active(&pin.schedule, request) {
+                continue;
+            }
+
+            // A pin can be limited to the pages of certain items.
+            let is_for_this_page = pin.with.is_empty()
+                || ids_to_indices(catalog, &pin.with).iter().any(|index| in_view.contains(index));
+            if is_for_this_page && let Some(index) = catalog.find_index(&pin.item) {
+                pins.push(PinnedItem {
+                    index,
+                    place: pin.place.saturating_sub(request.shown.len()),
+                });
+            }
+        }
+        pins
     }
 
     /// Replaces the learned weights of the leading occasion. They find the next item, and most rows ask for another.
@@ -261,7 +265,7 @@ fn raise_texts(blend: &Blend) -> [f32; BlendPart::ALL.len()] {
     })
 }
 
-fn holds(schedule: &RowSchedule, request: &RecommendationInput<'_>) -> bool {
+fn is_active(schedule: &RowSchedule, request: &RecommendationInput<'_>) -> bool {
     let hour =
         if request.can_use_context() { request.query.local_hour } else { LocalHour::UNKNOWN };
     schedule.holds_at(request.now, hour)

@@ -11,7 +11,7 @@ use bailiwick_core::ids::{Jurisdiction, UnixMillis};
 use bailiwick_core::policy::{
     AlgorithmVariant, CountFloors, OriginQuotas, Ratio, Signal, SignalSet,
 };
-use bailiwick_core::ranking::{ItemLookup as _, PinnedItem, RankingResult, SlateObjectives};
+use bailiwick_core::ranking::{PinnedItem, RankingResult, SlateObjectives};
 use bailiwick_proto::validate::{RecommendQuery, RowBoost};
 use parking_lot::Mutex;
 
@@ -73,6 +73,7 @@ impl SlateBasis {
         if !is_shared {
             return None;
         }
+
         let row = RequestedRow::resolve(request, catalog);
         Some(Self {
             query: RecommendQuery {
@@ -104,14 +105,19 @@ struct SharedSlate {
     ranking: RankingResult,
 }
 
+impl SharedSlate {
+    fn is_current(&self, now: UnixMillis) -> bool {
+        (self.ranked_at..self.expires_at).contains(&now)
+    }
+}
+
 /// The shared slates, the newest first.
 #[derive(Default)]
 pub(super) struct SharedSlates(Mutex<VecDeque<Arc<SharedSlate>>>);
 
 impl SharedSlates {
     fn find_slate(&self, basis: &SlateBasis, now: UnixMillis) -> Option<Arc<SharedSlate>> {
-        let is_current = |slate: &SharedSlate| (slate.ranked_at..slate.expires_at).contains(&now);
-        self.0.lock().iter().find(|slate| is_current(slate) && slate.basis == *basis).cloned()
+        self.0.lock().iter().find(|slate| slate.is_current(now) && slate.basis == *basis).cloned()
     }
 
     fn insert_slate(&self, slate: SharedSlate) -> Arc<SharedSlate> {
@@ -123,7 +129,8 @@ impl SharedSlates {
     }
 }
 
-/// Returns the shared slate of a request, which it ranks if none is kept. `None` if the request needs its own.
+/// Returns the shared slate for a request, and calls `rank` if it is not cached. Returns `None` if the request needs a
+/// slate of its own.
 pub(super) fn find_shared_slate(
     request: &RecommendationInput<'_>,
     catalog: &CatalogView<'_>,
@@ -131,20 +138,24 @@ pub(super) fn find_shared_slate(
 ) -> Option<RankingResult> {
     let basis = SlateBasis::from_request(request, catalog)?;
     let popular = request.popular.find_scores(catalog);
-    let slate = popular.slates.find_slate(&basis, request.now).unwrap_or_else(|| {
-        let ranking = rank(&RecommendationInput { query: &basis.query, ..*request });
-        let ends = ranking.items.iter().filter_map(|item| catalog.metadata(item.index)?.expires);
-        let expires_at = ends.fold(request.now.plus_ms(SLATE_LIFE_MS), Ord::min);
-        popular.slates.insert_slate(SharedSlate {
-            basis,
-            ranked_at: request.now,
-            expires_at,
-            ranking,
-        })
-    });
+    let slate = match popular.slates.find_slate(&basis, request.now) {
+        Some(slate) => slate,
+        None => {
+            let ranking = rank(&RecommendationInput { query: &basis.query, ..*request });
+            let ranked_at = request.now;
+            let expires_at = ranking.cap_at_first_expiry(catalog, ranked_at.plus_ms(SLATE_LIFE_MS));
+            popular.slates.insert_slate(SharedSlate { basis, ranked_at, expires_at, ranking })
+        }
+    };
+
+    // The slate was ranked without `exclude`, so it serves only if the exclusions would have changed nothing.
     let ranking = &slate.ranking;
     let excluded = ids_to_indices(catalog, &request.query.exclude);
     let can_lose_next_page = ranking.has_more && excluded.len() >= ranking.spare_count.max(1);
     let has_excluded_item = ranking.items.iter().any(|item| excluded.contains(&item.index));
-    (!can_lose_next_page && !has_excluded_item).then(|| ranking.clone())
+    if can_lose_next_page || has_excluded_item {
+        return None;
+    }
+
+    Some(ranking.clone())
 }

@@ -82,7 +82,8 @@ impl SourceKind {
     }
 }
 
-/// A source that scores items by their relevance to seeds. Its part of the blend gives its weight, and its seed gives its reason.
+/// A source that scores items by their relevance to seeds. Its part of the blend gives its weight, and its seed
+/// gives its reason.
 pub(super) struct SeededKind {
     pub(super) occasion: Occasion,
     pub(super) part: BlendPart,

@@ -1,4 +1,6 @@
-//! The seeded sources, which score items by their relevance to seed items. Each pair of an occasion and a part of the blend is one source.
+//! The seeded sources, which score items by their relevance to seed items.
+//!
+//! There is one source for each pair of an occasion and a part of the blend, such as "texts similar to the session's".
 
 mod lists;
 mod memo;
@@ -26,7 +28,7 @@ use super::evidence::Evidence;
 use super::seeds::SeedItems;
 use super::source_table::SeededKind;
 
-/// The work on a set of seeds that no filter changes. Each part is computed when a source first needs it.
+/// The cached work on a set of seeds, as far as it depends on no filter. Each part is computed when a source first needs it.
 #[derive(Default)]
 pub(super) struct SeedSums {
     lists: ListSums,
@@ -40,8 +42,8 @@ pub(super) struct SeedSums {
 
 impl SeedSums {
     pub(super) fn count_bytes(&self) -> usize {
-        let texts = [&self.texts, &self.recent_texts].into_iter().filter_map(OnceLock::get);
-        texts.map(TextSums::count_bytes).sum::<usize>()
+        self.texts.get().map_or(0, TextSums::count_bytes)
+            + self.recent_texts.get().map_or(0, TextSums::count_bytes)
             + self.lists.count_bytes()
             + self.model_memo.count_bytes()
             + self.vectors_memo.count_bytes()
@@ -50,9 +52,9 @@ impl SeedSums {
     }
 }
 
-/// Returns a positive score with the source and the signal of `label`.
+/// Returns the score with the source and the signal of `label`, or `None` unless it is positive.
 fn attach_score(label: &SourceScore, score: f32) -> Option<SourceScore> {
-    (score > 0.0).then_some(SourceScore { score, ..*label })
+    if score > 0.0 { Some(SourceScore { score, ..*label }) } else { None }
 }
 
 /// The scores of all items by one part, for one set of seeds.
@@ -76,7 +78,7 @@ trait ItemScores {
         }
     }
 
-    /// Returns the seed that speaks most for an item.
+    /// Returns the seed that contributes most to an item's score.
     fn explanation_item(&self, index: ItemIndex) -> Option<ItemIndex>;
 }
 
@@ -121,8 +123,8 @@ pub(super) struct SeededSource<'a> {
     /// Whether titles also match by parts of their words.
     has_word_parts: bool,
     scores: LazyScores<'a>,
-    /// The scores by texts, for the items without a vector.
-    stand_in: Option<LazyScores<'a>>,
+    /// The text similarity, as a fallback for the items without an embedding.
+    fallback: Option<LazyScores<'a>>,
     /// The lowest score of the first search.
     lowest_score: OnceCell<Option<f32>>,
 }
@@ -143,7 +145,7 @@ impl<'a> SeededSource<'a> {
             only_reorders,
             has_word_parts: false,
             scores: Rc::default(),
-            stand_in: None,
+            fallback: None,
             lowest_score: OnceCell::new(),
         }
     }
@@ -152,28 +154,37 @@ impl<'a> SeededSource<'a> {
         Self { has_word_parts, ..self }
     }
 
-    /// Lets the texts of the same seeds score the items that have no vector. A missing score is no score of zero.
-    pub(super) fn let_texts_stand_in(sources: &mut [Self]) {
-        let texts = sources.iter().filter(|source| source.kind.part == BlendPart::RecentTexts);
-        let texts: Vec<_> = texts.map(|it| (it.kind.occasion, Rc::clone(&it.scores))).collect();
+    /// Lets each source that compares embeddings fall back on the texts of the same seeds. Otherwise an item without an
+    /// embedding would score as if it were irrelevant.
+    pub(super) fn link_text_fallbacks(sources: &mut [Self]) {
+        let text_scores: Vec<_> = sources
+            .iter()
+            .filter(|source| source.kind.part == BlendPart::RecentTexts)
+            .map(|source| (source.kind.occasion, Rc::clone(&source.scores)))
+            .collect();
+
         for source in sources {
             if matches!(source.kind.part, BlendPart::Model | BlendPart::Vectors) {
-                let own = texts.iter().find(|(occasion, _)| *occasion == source.kind.occasion);
-                source.stand_in = own.map(|(_, scores)| Rc::clone(scores));
+                source.fallback = text_scores
+                    .iter()
+                    .find(|(occasion, _)| *occasion == source.kind.occasion)
+                    .map(|(_, scores)| Rc::clone(scores));
             }
         }
     }
 
-    /// Returns the scores that stand in for those of an item without a vector.
-    fn find_stand_in(&self, index: ItemIndex) -> Option<&(dyn ItemScores + 'a)> {
-        let texts = self.stand_in.as_ref()?.get()?.as_deref()?;
-        (!self.scores.get()?.as_ref()?.can_judge(index)).then_some(texts)
+    /// Returns the text scores, if the item has no embedding and so needs them.
+    fn find_fallback(&self, index: ItemIndex) -> Option<&(dyn ItemScores + 'a)> {
+        let text_scores = self.fallback.as_ref()?.get()?.as_deref()?;
+        let scores = self.scores.get()?.as_ref()?;
+        if scores.can_judge(index) { None } else { Some(text_scores) }
     }
 
-    /// The best item by its texts scores as much as the last one that the search has found.
-    fn score_by_stand_in(&self, index: ItemIndex) -> Option<SourceScore> {
-        let share = self.find_stand_in(index)?.score(index);
-        attach_score(&self.build_label(), share * (*self.lowest_score.get()?)?)
+    /// Scores an item by its texts. The best such item scores as much as the last one that the search has found.
+    fn score_by_fallback(&self, index: ItemIndex) -> Option<SourceScore> {
+        let share = self.find_fallback(index)?.score(index);
+        let lowest_score = (*self.lowest_score.get()?)?;
+        attach_score(&self.build_label(), share * lowest_score)
     }
 
     fn is_returning(&self, index: ItemIndex) -> bool {
@@ -187,7 +198,8 @@ impl<'a> SeededSource<'a> {
     ) -> Option<Box<dyn ItemScores + 'a>> {
         let Self { evidence, seeds, bounds, .. } = *self;
         let texts = evidence.catalog.texts();
-        let shown = |index| filter.allows(index);
+        let is_allowed = |index| filter.allows(index);
+
         Some(match self.kind.part {
             BlendPart::Model => self.memoize_scores(
                 Box::new(ModelScores::new(evidence, seeds, bounds)?),
@@ -200,21 +212,21 @@ impl<'a> SeededSource<'a> {
             BlendPart::Texts => {
                 let sums =
                     seeds.sums.texts.get_or_init(|| texts.sum_history(seeds.weighted_items()));
-                Box::new(texts.score_sums(Cow::Borrowed(sums), wanted, shown))
+                Box::new(texts.score_sums(Cow::Borrowed(sums), wanted, is_allowed))
             }
             BlendPart::RecentTexts if self.has_word_parts => {
-                Box::new(texts.score_alternatives(seeds.weighted_items(), wanted, shown))
+                Box::new(texts.score_alternatives(seeds.weighted_items(), wanted, is_allowed))
             }
             BlendPart::RecentTexts => {
                 let latest = seeds.latest_items(8, |place| (-place / 2.0).exp());
                 let sums = seeds.sums.recent_texts.get_or_init(|| texts.sum_history(latest));
-                Box::new(texts.score_sums(Cow::Borrowed(sums), wanted, shown))
+                Box::new(texts.score_sums(Cow::Borrowed(sums), wanted, is_allowed))
             }
             part => Box::new(ListScores::new(part, evidence, seeds, filter)?),
         })
     }
 
-    /// Only the seeds of a profile outlast their request.
+    /// Caches the scores of a profile. Other seeds last for only one request, so a cache would not pay.
     fn memoize_scores(
         &self,
         inner: Box<dyn ItemScores + 'a>,
@@ -258,18 +270,25 @@ impl CandidateSource for SeededSource<'_> {
         let is_allowed = |index| !self.is_returning(index) && filter.allows(index);
         let narrowed = self.bounds.returning.map(|_| ItemFilter::new(&is_allowed));
         let filter = narrowed.as_ref().unwrap_or(filter);
-        // A second search, for items from one place, keeps the scale of the first.
+
+        // The scores are computed once, so that a second search for an origin quota keeps the scale of the first.
         let Some(scores) = self.scores.get_or_init(|| self.compute_scores(wanted, filter)) else {
             return Ok(Vec::new());
         };
-        let indices = scores.find_best(wanted, filter);
-        let indices = indices.map_err(|error| SourceError {
+        let indices = scores.find_best(wanted, filter).map_err(|error| SourceError {
             source_name: self.kind.name,
             reason: error.to_string(),
         })?;
+
         let mut found = Vec::with_capacity(indices.len());
-        found.extend(indices.into_iter().filter_map(|index| Some((index, self.score(index)?))));
-        self.lowest_score.get_or_init(|| found.iter().map(|(_, own)| own.score).reduce(f32::min));
+        for index in indices {
+            if let Some(score) = self.score(index) {
+                found.push((index, score));
+            }
+        }
+
+        self.lowest_score
+            .get_or_init(|| found.iter().map(|(_, score)| score.score).reduce(f32::min));
         Ok(found)
     }
 
@@ -277,27 +296,31 @@ impl CandidateSource for SeededSource<'_> {
         if self.is_returning(index) {
             return None;
         }
+
         let score = self.scores.get()?.as_ref()?.score(index);
-        attach_score(&self.build_label(), score).or_else(|| self.score_by_stand_in(index))
+        attach_score(&self.build_label(), score).or_else(|| self.score_by_fallback(index))
     }
 
     fn score_items(&self, indices: &[ItemIndex], cells: &mut [ScoreCell]) {
         let Some(Some(scores)) = self.scores.get() else { return };
+
         if self.bounds.returning.is_some() {
             for (index, cell) in indices.iter().zip(cells) {
                 cell.fill_with(|| self.score(*index));
             }
             return;
         }
+
         scores.score_items(&self.build_label(), indices, cells);
-        if self.stand_in.is_some() {
+        if self.fallback.is_some() {
             for (index, cell) in indices.iter().zip(cells) {
-                cell.fill_with(|| self.score_by_stand_in(*index));
+                cell.fill_with(|| self.score_by_fallback(*index));
             }
         }
     }
 
-    /// Vectors and texts are expensive. An item that their search has not found seldom beats one that it has.
+    /// Embeddings and texts are expensive to compare. An item that their search has not found seldom beats one that it has,
+    /// so the lowest score that was found serves as the bound.
     fn score_bound(&self) -> Option<f32> {
         use BlendPart::*;
         let is_expensive = matches!(self.kind.part, Model | Vectors | Texts | RecentTexts);
@@ -305,6 +328,6 @@ impl CandidateSource for SeededSource<'_> {
     }
 
     fn explanation_item(&self, index: ItemIndex) -> Option<ItemIndex> {
-        self.find_stand_in(index).or(self.scores.get()?.as_deref())?.explanation_item(index)
+        self.find_fallback(index).or(self.scores.get()?.as_deref())?.explanation_item(index)
     }
 }

@@ -7,7 +7,8 @@ use bailiwick_core::ranking::{ItemFilter, ItemIndex, ItemLookup as _, ItemSet};
 
 use crate::catalog::{CatalogView, PassingItems};
 
-/// The number of nearest items that a history caches: the 100 that a source wants, and spares for those that a request drops.
+/// The number of nearest items that a history caches: the 100 that a source wants, and spares for those that a
+/// request drops.
 const CACHED_HITS: usize = 128;
 /// If at most one item in this many passes, the index gets them as a set. It can then score them instead of searching.
 const LISTED_SHARE: usize = 16;
