@@ -1,4 +1,4 @@
-//! Many lists in one call. Each takes the way of a single request, with its own decision.
+//! Many requests for recommendations in one call. Each is handled like a single request, with its own decision.
 
 use bailiwick_auth::refuse_without_key;
 use bailiwick_proto::edge::NamedUser;
@@ -6,7 +6,7 @@ use bailiwick_proto::failure::Failure;
 use bailiwick_proto::{v1, validate};
 use prost::Message as _;
 
-use super::{ANSWER_BYTES_MAX, RecommendService};
+use super::{RESPONSE_BYTES_MAX, RecommendService};
 use crate::service::caller::VerifiedCaller;
 
 fn error_to_answer(error: v1::BatchError) -> v1::RecommendResponse {
@@ -19,22 +19,32 @@ impl RecommendService {
         backend: &VerifiedCaller,
         batch: v1::RecommendBatchRequest,
     ) -> Result<v1::RecommendBatchResponse, Failure> {
-        backend.server_key.as_ref().ok_or_else(refuse_without_key)?;
+        if backend.server_key.is_none() {
+            return Err(refuse_without_key());
+        }
         validate::check_batch_size(&batch)?;
+
         let count = batch.requests.len();
         let mut answers = Vec::new();
         let mut bytes = 0;
         for entry in batch.requests {
-            let answer = self.answer_entry(backend, entry).await;
-            let answer = answer.unwrap_or_else(|failure| error_to_answer(failure.into()));
+            let answer = match self.answer_entry(backend, entry).await {
+                Ok(answer) => answer,
+                Err(failure) => error_to_answer(failure.into()),
+            };
+
             bytes += answer.encoded_len();
-            if bytes > ANSWER_BYTES_MAX && !answers.is_empty() {
+            if bytes > RESPONSE_BYTES_MAX && !answers.is_empty() {
                 break;
             }
             answers.push(answer);
-            // A ranking never waits, so heartbeats and single requests would wait for the whole batch.
+
+            // A ranking never awaits anything. Without yielding, heartbeats and single requests would wait for the whole
+            // batch.
             tokio::task::yield_now().await;
         }
+
+        // The entries that did not fit into the message get an error, so that the caller can send them again.
         answers.resize(count, error_to_answer(validate::defer_batch_entry()));
         Ok(v1::RecommendBatchResponse { answers })
     }
@@ -49,6 +59,7 @@ impl RecommendService {
         let user = NamedUser { sub: user, home, age_band, age_assurance };
         let mut caller = self.context.verify_entry(backend, &user, jurisdiction.as_deref())?;
         caller.is_present = false;
+
         let mut answer = self.recommend_for(&caller, request.unwrap_or_default()).await?;
         if caller.verified.is_some()
             && self.users.read_known(&self.users.locate_user(&caller).await?)?.is_gone()

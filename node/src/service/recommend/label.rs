@@ -1,8 +1,9 @@
-//! The label by which the report counts a list, and the draws of its arm and of its question.
+//! The label under which the report counts a result. It records two random draws: the arm of an A/B test, and whether the
+//! user is asked a survey question.
 
 use bailiwick_core::ids::DomainId;
 use bailiwick_core::policy::{
-    AgeBand, ApplicableLaw, ClosedEnum as _, Decision, Signal, SignalSet,
+    AgeBand, ApplicableLaw, ClosedEnum as _, Decision, Ratio, Signal, SignalSet,
 };
 use bailiwick_core::report::{BUCKETS, TestGoal, TrafficShare, TrafficSplit};
 use bailiwick_core::rng::{CounterRng, hash_text};
@@ -20,25 +21,45 @@ use crate::service::user::context::UserContext;
 /// The bytes of a row's name that the report keeps. With more, a `log_id` would be too long for an event.
 const ROW_BYTES_MAX: usize = 96;
 
-/// A list before it is ranked.
+/// What is known about a result before it is ranked.
 pub(in crate::service) struct LabeledList {
     pub(in crate::service) label: ListLabel,
     /// The random part of the `log_id`.
     pub(in crate::service) nonce: [u8; 8],
-    /// The number that stands for the user, if this domain counts the list.
+    /// A pseudonymous number for the user, if this domain counts the result.
     pub(in crate::service) person: Option<u32>,
     /// The id under which the user counts, if an import has renamed the caller's.
     pub(in crate::service) newest_id: Option<UserKey>,
 }
 
 impl LabeledList {
+    /// Returns the name of the arm, if the result is part of an A/B test.
     pub(super) fn name_arm(&self) -> Option<String> {
+        if self.label.experiment == 0 {
+            return None;
+        }
+
         let name = if self.label.is_control { "control" } else { "main" };
-        (self.label.experiment != 0).then(|| name.to_owned())
+        Some(name.to_owned())
     }
 }
 
-fn key_to_draws(key: UserKey) -> CounterRng {
+/// The settings of a row that need a random draw. They are copied, so that the catalog is not locked across an `await`.
+#[derive(Default)]
+struct RowTrials {
+    /// The share of results that ask the user a survey question.
+    ask_share: Option<Ratio>,
+    test: Option<AbTest>,
+}
+
+#[derive(Clone, Copy)]
+struct AbTest {
+    id: u32,
+    control_share: f64,
+    goal: Option<TestGoal>,
+}
+
+fn key_to_rng(key: UserKey) -> CounterRng {
     CounterRng::new(key.as_bytes().first_chunk().copied().map_or(0, u64::from_le_bytes))
 }
 
@@ -53,7 +74,8 @@ pub(in crate::service) fn shorten_row_name(row: &str) -> &str {
 }
 
 impl RecommendService {
-    /// Labels a list. Abroad a user's list is neither counted nor part of an experiment, but its clicks count at home.
+    /// Labels a result. Outside the user's home domain, the result is neither counted nor part of an A/B test, but its
+    /// clicks still count at home.
     pub(super) async fn label_list(
         &self,
         caller: &VerifiedCaller,
@@ -65,80 +87,110 @@ impl RecommendService {
     ) -> Result<LabeledList, Failure> {
         let mut random = [[0; 8]; 2];
         self.context.entropy.fill(random.as_flattened_mut())?;
-        let [nonce, chance] = random;
+        let [nonce, seed] = random;
+
+        let place = match law.packs.first() {
+            Some(pack) if law.home.resolution.as_pack().is_some() => {
+                name_counted_place(pack, caller.home())
+            }
+            _ => String::new(),
+        };
         let mut label = ListLabel {
             day: u32::try_from(self.context.now().0 / DAY_MS).unwrap_or_default(),
             row: shorten_row_name(&query.row).to_owned(),
             purpose: query.purpose.index(),
             variant: decision.variant.index(),
-            place: law
-                .home
-                .resolution
-                .as_pack()
-                .and(law.packs.first())
-                .map(|pack| name_counted_place(pack, caller.home()))
-                .unwrap_or_default(),
+            place,
             is_uncounted: !decision.granted_signals.contains(Signal::Context)
                 || decision.epsilon_max().is_some(),
             ..ListLabel::default()
         };
-        let open = user.person.as_ref().map(|open| self.context.open_local(&open.record));
-        let newest_id = open.transpose()?.and_then(|record| record.known.newest_id());
+        let newest_id = match &user.person {
+            Some(person) => self.context.open_local(&person.record)?.known.newest_id(),
+            None => None,
+        };
+
         let identity = caller.user_identity();
         let here = self.context.domain();
-        let is_at_home = decision.home_domain.as_ref() == Some(here);
-        if label.is_uncounted || identity.is_some() && !is_at_home {
+        let is_abroad = identity.is_some() && decision.home_domain.as_ref() != Some(here);
+        if label.is_uncounted || is_abroad {
             return Ok(LabeledList { label, nonce, person: None, newest_id });
         }
-        // The user's key is a keyed hash that only home can compute.
-        let key =
-            identity.map(|(issuer, subject)| self.users.derive_person_key(issuer, subject, here));
-        let chance = CounterRng::new(u64::from_le_bytes(chance));
-        let person = key.map_or(chance, key_to_draws);
-        let (ask, experiment) =
-            self.catalog.view().named_rows().get(&query.row).map_or((None, None), |row| {
-                (row.ask, row.experiment.as_ref().map(|test| (test.id, test.share, test.goal)))
-            });
-        if ask.is_some_and(|share| chance.bernoulli(1, share.get().into())) {
+
+        // A known user always gets the same draws. They come from a keyed hash that only the home domain can compute.
+        let request_rng = CounterRng::new(u64::from_le_bytes(seed));
+        let user_rng = match identity {
+            Some((issuer, subject)) => {
+                key_to_rng(self.users.derive_person_key(issuer, subject, here))
+            }
+            None => request_rng,
+        };
+
+        let RowTrials { ask_share, test } = self.find_row_trials(&query.row);
+        if let Some(share) = ask_share
+            && request_rng.bernoulli(1, share.get().into())
+        {
             label.asking_domain = Some(hash_domain(here));
         }
-        if let Some((id, share, goal)) = experiment {
-            let has_profile =
+
+        if let Some(test) = test {
+            let uses_profile =
                 !decision.variant.required_signals().intersection(SignalSet::STORED).is_empty();
-            let draws = if !has_profile {
-                chance
-            } else if let Some(user) = &user.at_home {
-                let first_guest = self.users.read_stored_links(user).await?.first_guest;
-                first_guest.map_or(person, key_to_draws)
+            let arm_rng = if !uses_profile {
+                request_rng
+            } else if let Some(at_home) = &user.at_home {
+                // A user who began as a guest keeps the guest's arm after signing in.
+                let first_guest = self.users.read_stored_links(at_home).await?.first_guest;
+                first_guest.map_or(user_rng, key_to_rng)
             } else {
-                person
+                user_rng
             };
-            let draws = draws.derive_stream(id.into());
-            label.experiment = id;
-            label.age_band = age_band.index();
-            match goal {
-                Some(goal) => self.draw_moving_arm(&mut label, draws, goal, share, age_band),
-                None => label.is_control = draws.bernoulli(0, share),
-            }
-            label.bucket = draws.draw_below(1, BUCKETS as u64) as u32;
+            self.assign_arm(&mut label, test, arm_rng.derive_stream(test.id.into()), age_band);
         }
-        let person = newest_id.map_or(person, key_to_draws).draw_u64(0) as u32;
+
+        let person = newest_id.map_or(user_rng, key_to_rng).draw_u64(0) as u32;
         Ok(LabeledList { label, nonce, person: Some(person), newest_id })
     }
 
-    /// Draws the arm in a test with a goal. A user's draw is fixed, so the arm changes only when the share passes it.
+    fn find_row_trials(&self, row_name: &str) -> RowTrials {
+        let catalog = self.catalog.view();
+        let Some(row) = catalog.named_rows().get(row_name) else { return RowTrials::default() };
+
+        let test = row.experiment.as_ref().map(|test| AbTest {
+            id: test.id,
+            control_share: test.share,
+            goal: test.goal,
+        });
+        RowTrials { ask_share: row.ask, test }
+    }
+
+    fn assign_arm(&self, label: &mut ListLabel, test: AbTest, rng: CounterRng, age_band: AgeBand) {
+        label.experiment = test.id;
+        label.age_band = age_band.index();
+        match test.goal {
+            Some(goal) => self.draw_moving_arm(label, rng, goal, test.control_share, age_band),
+            None => label.is_control = rng.bernoulli(0, test.control_share),
+        }
+        label.bucket = rng.draw_below(1, BUCKETS as u64) as u32;
+    }
+
+    /// Draws the arm in a test with a goal. A user's draw is fixed, so their arm changes only when the moving
+    /// traffic split passes that draw.
     fn draw_moving_arm(
         &self,
         label: &mut ListLabel,
-        draws: CounterRng,
+        rng: CounterRng,
         goal: TestGoal,
         start_share: f64,
         age_band: AgeBand,
     ) {
-        let split = self.events.steering.find_split(label.experiment);
-        let split = split.unwrap_or_else(|| TrafficSplit::new(start_share).into());
+        let split = self
+            .events
+            .steering
+            .find_split(label.experiment)
+            .unwrap_or_else(|| TrafficSplit::new(start_share).into());
         let control_share = split.find_control_share(&label.place, age_band.as_str());
-        label.is_control = draws.bernoulli(0, control_share.to_probability());
+        label.is_control = rng.bernoulli(0, control_share.to_probability());
 
         let chance = if label.is_control { control_share } else { control_share.complement() };
         label.arm_chance = TrafficShare::from_thousandths(chance.to_thousandths())

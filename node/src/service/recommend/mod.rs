@@ -1,4 +1,7 @@
-//! Recommendations: verifies the caller, resolves the law, reads the consent, decides, and ranks the items.
+//! The service that answers requests for recommendations.
+//!
+//! It verifies the caller and reads the user's consent. The policy then decides which data the ranking may use. The service
+//! reads the profile if that is allowed, ranks the items, and logs the decision.
 
 mod batch;
 mod exploration_seed;
@@ -14,17 +17,17 @@ use bailiwick_core::policy::{
     ApplicableLaw, CountFloors, Decision, HomeStatus, ListPurpose, ProfileRead, Ratio, ReasonCode,
     RequestFacts, Signal, SignalSet, are_events_linked_at_home, decide_with,
 };
-use bailiwick_core::ranking::{ItemLookup as _, RankingResult};
+use bailiwick_core::ranking::RankingResult;
 use bailiwick_core::rng::CounterRng;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_languages::{Language, TextCatalog};
 use bailiwick_node_cluster::control::ControlState;
-use bailiwick_node_ranking::catalog::ItemCatalog;
+use bailiwick_node_ranking::catalog::{CatalogView, ItemCatalog};
 use bailiwick_node_ranking::recommend::{
-    HistoryDisclosure, KeptHistory, PopularItems, PopularityCache, RecommendationInput, ShownItems,
-    check_against_catalog, explored_to_proto, find_exploration, find_objectives, find_row_kind,
-    has_shop_choice, items_to_proto, list_notices, main_parameters, recommend_items,
-    unmet_constraints_to_proto,
+    HistoryDisclosure, KeptHistory, PopularItems, PopularityCache, RecommendationInput,
+    ReleasedExposure, ShownItems, check_against_catalog, explored_to_proto, find_exploration,
+    find_objectives, find_row_kind, has_shop_choice, items_to_proto, list_notices, main_parameters,
+    recommend_items, unmet_constraints_to_proto,
 };
 use bailiwick_node_users::release_popular_items;
 use bailiwick_proto::caller::read_caller;
@@ -38,6 +41,7 @@ use prost::Message as _;
 use tokio::time::Instant;
 use tonic::{Request, Response};
 
+use self::label::LabeledList;
 use super::caller::VerifiedCaller;
 use super::degraded::Degradation;
 use super::grpc::{MESSAGE_BYTES_MAX, RpcResult};
@@ -52,12 +56,16 @@ use crate::keys::TOKEN_GRACE_MS;
 use crate::service::grpc_service::grpc_service;
 use crate::shards::{ForwardOutcome, OpenUser};
 
-/// The time for which an app may keep a feed. A new law holds from the day before it starts, so no kept list outlives it.
+/// The time for which an app may cache a feed. A new policy is applied a day before it takes effect, so no cached feed
+/// outlives the old one.
 const FEED_LIFE_MS: i64 = DAY_MS;
-/// The same for other lists, whose law depends on the hour.
+/// The same for recommendations with another purpose, whose policy depends on the hour.
 const MESSAGE_LIFE_MS: i64 = 10 * 60 * 1000;
-/// The bytes of the lists in one message. The rest is for the last decision, and for the errors of a batch.
-const ANSWER_BYTES_MAX: usize = MESSAGE_BYTES_MAX - (1 << 20);
+/// The most bytes of recommendations in one gRPC message. The rest is reserved for the last decision, and for the
+/// errors of a batch.
+const RESPONSE_BYTES_MAX: usize = MESSAGE_BYTES_MAX - (1 << 20);
+/// The sections of the texts that a response can contain.
+const TEXT_SECTIONS: [&str; 3] = ["by_shop.", "parameter.", "reason."];
 
 /// The place where the stored profile was read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -77,22 +85,22 @@ impl ProfileSource {
     }
 }
 
-/// An answer without its decision.
+/// A response that still lacks its decision, with what the log and the report need to know about its ranking.
 struct RankedResponse {
     response: v1::RecommendResponse,
-    floors_unmet: Vec<v1::FloorUnmet>,
+    unmet_minimums: Vec<v1::FloorUnmet>,
     explored: Vec<ExploredItem>,
     measured: Option<MeasuredList>,
     exposure: ListExposure,
 }
 
-/// The user for whom a list is ranked.
+/// The user for whom items are ranked.
 #[derive(Clone, Copy)]
 struct RankedUser<'a> {
     caller: &'a VerifiedCaller,
     context: &'a UserContext,
     record: Option<&'a Arc<OpenUser>>,
-    /// The label of the user's list, which has the arm.
+    /// The label for the report. It has the user's arm of an A/B test.
     label: &'a ListLabel,
 }
 
@@ -104,7 +112,7 @@ pub struct RecommendService {
     pub(crate) control: Arc<ControlState>,
     pub(crate) catalog: Arc<ItemCatalog>,
     pub(crate) items: Arc<CatalogService>,
-    /// Counts the lists for the report.
+    /// Counts the results for the report.
     pub(crate) events: Arc<EventService>,
     pub(crate) list_meter: ListMeter,
     /// The counts that this domain releases.
@@ -120,16 +128,21 @@ grpc_service!(
             &self,
             request: Request<v1::RecommendRequest>,
         ) -> RpcResult<v1::RecommendResponse> {
-            let stated = read_caller(request.metadata())?;
+            let stated_caller = read_caller(request.metadata())?;
             let (_, connection, request) = request.into_parts();
-            let admit = || self.context.admit_caller(v1::RecommendRequest::METHOD, stated.clone());
-            let caller = self.context.stage_meter.run_stage(RequestStage::Token, admit)?;
-            let within = self.context.time_limits.read_timeout;
-            let answer = match self.users.forward_call(&caller, stated, &request, within).await {
-                ForwardOutcome::Answered(answer) => answer,
+            let caller = self.context.stage_meter.run_stage(RequestStage::Token, || {
+                self.context.admit_caller(v1::RecommendRequest::METHOD, stated_caller.clone())
+            })?;
+
+            let timeout = self.context.time_limits.read_timeout;
+            let forwarded =
+                self.users.forward_call(&caller, stated_caller, &request, timeout).await;
+            let response = match forwarded {
+                ForwardOutcome::Answered(response) => response,
                 _ => self.recommend_for(&caller, request).await?,
             };
-            Ok(self.users.attach_hint(&caller, &connection, answer))
+
+            Ok(self.users.attach_hint(&caller, &connection, response))
         }
 
         async fn recommend_batch(
@@ -149,38 +162,35 @@ impl RecommendService {
         caller: &VerifiedCaller,
         request: v1::RecommendRequest,
     ) -> Result<v1::RecommendResponse, Failure> {
-        let began = Instant::now();
+        let started_at = Instant::now();
         let meter = &self.context.stage_meter;
         if caller.verified.is_some() {
             caller.require_scope(TokenScope::Recommend)?;
         }
-        let asked = self.events.is_exploration_enabled(&self.ranking).then(|| request.clone());
+
+        // Exploration derives its random seed from the request, which validation consumes.
+        let exploration_request = if self.events.is_exploration_enabled(&self.ranking) {
+            Some(request.clone())
+        } else {
+            None
+        };
         let mut query = validate::validate_recommend_request(request)?;
         query.attribute_access = caller.attribute_access();
-        if self.context.require_policy_lease().is_ok() {
-            self.revisions.wait_for(query.revision.as_deref()).await?;
-        } else {
-            self.revisions.wait_for_catalog(query.revision.as_deref()).await?;
-        }
-        let check = || check_against_catalog(&query, &self.catalog.view());
-        if check().is_err() {
-            // The row may have been put a moment ago.
-            self.items.read_latest(caller, |_| Ok(())).await?;
-            check()?;
-        }
+        self.wait_for_revision(&query).await?;
+        self.check_query(caller, &query).await?;
         let shown = self.context.keys.cluster.open_with(TOKEN_GRACE_MS, |keys| {
             keys.pages.open_token(query.page.as_deref(), caller.user_identity())
         })?;
-        // A user's blocks also hold while their home is STRICT for lack of a lease.
-        let known = self.context.resolve_law(caller.home(), &caller.location);
-        let load = self.users.load_user_context(
-            caller,
-            ContextUse::List,
-            query.receipt.as_deref(),
-            &known,
-        );
-        let user = meter.await_stage(RequestStage::User, load).await?;
-        let law = self.context.policy.apply_leases(&known, caller.home(), &caller.location);
+
+        // The user is loaded before the leases are applied, so that their blocks still count while their home is treated
+        // as STRICT for lack of a lease.
+        let resolved_law = self.context.resolve_law(caller.home(), &caller.location);
+        let receipt = query.receipt.as_deref();
+        let load_user =
+            self.users.load_user_context(caller, ContextUse::List, receipt, &resolved_law);
+        let user = meter.await_stage(RequestStage::User, load_user).await?;
+
+        let law = self.context.policy.apply_leases(&resolved_law, caller.home(), &caller.location);
         let facts = RequestFacts {
             purpose: query.purpose,
             toggle: user.choices.find_toggle(query.purpose),
@@ -188,77 +198,117 @@ impl RecommendService {
             ..user.request_facts(caller, self.context.anonymous_service)
         };
         let decision = user.annotate(decide_with(&law, &facts));
+
         let mut list =
             self.label_list(caller, &user, &query, &law, &decision, facts.age_band).await?;
         query.is_control = list.label.is_control;
-        let (record, source) = self.read_profile(caller, &user, &decision, &law).await?;
-        let draws =
-            asked.and_then(|asked| self.exploration_rng(caller, &decision, asked, list.nonce));
-        let ranked_for =
+
+        let (record, profile_source) = self.read_profile(caller, &user, &decision, &law).await?;
+        let rng = exploration_request
+            .and_then(|request| self.exploration_rng(caller, &decision, request, list.nonce));
+        let ranked_user =
             RankedUser { caller, context: &user, record: record.as_ref(), label: &list.label };
-        let RankedResponse { response: mut answer, floors_unmet, explored, measured, exposure } =
-            self.rank_items(ranked_for, &query, shown, &decision, draws)?;
-        if answer.encoded_len() > ANSWER_BYTES_MAX {
-            let message = format!(
-                "the list has over {} MiB; lower limit, or include less",
-                ANSWER_BYTES_MAX >> 20
-            );
-            return Err(Failure::invalid_field("include", message));
-        }
-        if self.has_missed_home(caller, &user, &decision, &law, source) {
+        let RankedResponse { mut response, unmet_minimums, explored, measured, exposure } =
+            self.rank_items(ranked_user, &query, shown, &decision, rng)?;
+        check_response_size(&response)?;
+
+        if self.has_missed_home(caller, &user, &decision, &law, profile_source) {
             self.context.degraded_answers.count_answer(Degradation::ListWithoutHome);
-            let text = "the user's home did not answer, so this list could not use their profile";
-            answer.notices.push(v1::Notice { key: "home_unreachable".into(), text: text.into() });
+            response.notices.push(home_unreachable_notice());
         }
-        // A key's guest has no home but the domain that has counted the list. The clicks belong there.
-        let is_key_guest = caller.server_key.is_some() && caller.verified.is_none();
-        let home =
-            if is_key_guest { Some(self.context.domain()) } else { known.home.domain.as_ref() };
-        // An app sends the answer to `home_edge`, and only this domain could count it.
-        if answer.items.is_empty() || home.is_some_and(|home| home != self.context.domain()) {
+
+        // The app sends the user's reply to a survey question to `home_edge`, but only this domain could count it.
+        let home = self.find_event_domain(caller, &resolved_law);
+        if response.items.is_empty() || home.is_some_and(|home| home != self.context.domain()) {
             list.label.asking_domain = None;
         }
-        answer.ask = list.label.asking_domain.map(|_| true);
-        let label = ListLabel {
-            items: Some(answer.items.len() as u32),
-            explored: list.person.map(|_| exposure.name_explored()).unwrap_or_default(),
-            ..list.label.clone()
-        };
-        let log = || self.users.log_list(caller, &user, &facts, &decision, list.nonce, &label);
-        let (log_id, text_id) = meter.run_stage(RequestStage::Log, log)?;
+        response.ask = list.label.asking_domain.map(|_| true);
+
+        let label = complete_label(&list, &response, &exposure);
+        let (log_id, log_id_text) = meter.run_stage(RequestStage::Log, || {
+            self.users.log_list(caller, &user, &facts, &decision, list.nonce, &label)
+        })?;
         self.users.log_explored(&log_id, explored)?;
-        let told = decision_with_source(&decision, source, text_id);
-        answer.decision = Some(v1::Decision { floors_unmet, ..told });
-        answer.arm = list.name_arm();
+
+        response.decision = Some(v1::Decision {
+            profile_source: profile_source.as_str().into(),
+            log_id: log_id_text,
+            floors_unmet: unmet_minimums,
+            ..decision_to_proto(&decision)
+        });
+        response.arm = list.name_arm();
         meter.run_stage(RequestStage::Count, || {
             self.events.count_list(caller, &list, measured, &exposure)
         });
-        answer.receipt = user.receipt;
-        answer.can_store_consent = Some(self.users.can_store_consent(caller, &known));
-        answer.home_edge = self.home_edge_url(home);
-        answer.served_by = Some(self.context.served_by());
-        answer.took_ms = began.elapsed().as_secs_f64() * 1000.0;
-        Ok(answer)
+
+        response.receipt = user.receipt;
+        response.can_store_consent = Some(self.users.can_store_consent(caller, &resolved_law));
+        response.home_edge = self.home_edge_url(home);
+        response.served_by = Some(self.context.served_by());
+        response.took_ms = started_at.elapsed().as_secs_f64() * 1000.0;
+        Ok(response)
     }
 
-    /// Returns whether a list may be poorer than the user's home would have made it.
+    /// Waits until this node has applied the writes that the query's revision names. Without a policy lease, it waits only
+    /// for the catalog.
+    async fn wait_for_revision(&self, query: &RecommendQuery) -> Result<(), Failure> {
+        let revision = query.revision.as_deref();
+        if self.context.require_policy_lease().is_ok() {
+            self.revisions.wait_for(revision).await?;
+        } else {
+            self.revisions.wait_for_catalog(revision).await?;
+        }
+        Ok(())
+    }
+
+    /// Checks the query against the catalog, for example that its row exists.
+    async fn check_query(
+        &self,
+        caller: &VerifiedCaller,
+        query: &RecommendQuery,
+    ) -> Result<(), Failure> {
+        if check_against_catalog(query, &self.catalog.view()).is_ok() {
+            return Ok(());
+        }
+
+        // The row may have been defined a moment ago, so catch up with the catalog before refusing the request.
+        self.items.read_latest(caller, |_| Ok(())).await?;
+        check_against_catalog(query, &self.catalog.view())
+    }
+
+    /// Returns the domain to which the app should send this user's events.
+    fn find_event_domain<'a>(
+        &'a self,
+        caller: &VerifiedCaller,
+        law: &'a ApplicableLaw,
+    ) -> Option<&'a DomainId> {
+        // A guest behind an API key has no home, so their clicks belong to the domain that has counted the result.
+        if caller.server_key.is_some() && caller.verified.is_none() {
+            Some(self.context.domain())
+        } else {
+            law.home.domain.as_ref()
+        }
+    }
+
+    /// Returns whether the recommendations may be worse than those that the user's home domain would have made.
     fn has_missed_home(
         &self,
         caller: &VerifiedCaller,
         user: &UserContext,
         decision: &Decision,
         law: &ApplicableLaw,
-        source: ProfileSource,
+        profile_source: ProfileSource,
     ) -> bool {
         if user.home_status == HomeStatus::Reachable {
-            // A router before release 0.6 asks the location, also where the events go home.
-            return source == ProfileSource::VisitorSlice && are_events_linked_at_home(law);
+            // A router before release 0.6 asks the domain of the user's location, even if their events are stored at home.
+            return profile_source == ProfileSource::VisitorSlice && are_events_linked_at_home(law);
         }
-        // After a minute without its home, a place counts as STRICT.
-        let is_poorer =
+
+        // After a minute without contact to its domain, a jurisdiction counts as unknown, and so as STRICT.
+        let is_degraded =
             decision.reasons.contains(ReasonCode::HomeUnreachable) || law.jurisdiction_unknown;
         let home = self.context.resolve_law(caller.home(), caller.home()).home.domain.clone();
-        is_poorer && home.is_some_and(|home| self.context.policy.has_domain(&home))
+        is_degraded && home.is_some_and(|home| self.context.policy.has_domain(&home))
     }
 
     /// Reads the stored profile, if the decision allows this node to.
@@ -269,59 +319,77 @@ impl RecommendService {
         decision: &Decision,
         law: &ApplicableLaw,
     ) -> Result<(Option<Arc<OpenUser>>, ProfileSource), Failure> {
-        let home = law.home.domain.as_ref();
-        match (decision.profile_read, home) {
-            (ProfileRead::Nowhere, _) | (_, None) => Ok((None, ProfileSource::Nowhere)),
-            (_, Some(home)) if home == self.context.domain() => {
-                Ok((user.person.clone(), ProfileSource::Home))
-            }
-            // A server key asks in its own domain, wherever its guest is.
-            _ if caller.verified.is_none() => Ok((None, ProfileSource::Nowhere)),
-            (ProfileRead::Location, Some(_))
-                if law.location.domain.as_ref() == Some(self.context.domain()) =>
-            {
-                self.read_visitor_slice(caller).await
-            }
-            (_, Some(home)) => Err(wrong_profile_domain(home)),
+        let here = self.context.domain();
+        let home = match &law.home.domain {
+            Some(home) if decision.profile_read != ProfileRead::Nowhere => home,
+            _ => return Ok((None, ProfileSource::Nowhere)),
+        };
+        if home == here {
+            return Ok((user.person.clone(), ProfileSource::Home));
         }
+
+        // A backend with an API key calls its own domain, wherever its guest is.
+        if caller.verified.is_none() {
+            return Ok((None, ProfileSource::Nowhere));
+        }
+
+        if decision.profile_read == ProfileRead::Location
+            && law.location.domain.as_ref() == Some(here)
+        {
+            let slice = self.read_visitor_slice(caller).await?;
+            return Ok((Some(slice), ProfileSource::VisitorSlice));
+        }
+
+        Err(wrong_profile_domain(home))
     }
 
-    /// Reads a visitor's slice. The rows at home stay there, and no link carries them here.
-    async fn read_visitor_slice(
-        &self,
-        caller: &VerifiedCaller,
-    ) -> Result<(Option<Arc<OpenUser>>, ProfileSource), Failure> {
+    /// Reads what this domain has stored about a visitor. The records in their home domain are never sent here.
+    async fn read_visitor_slice(&self, caller: &VerifiedCaller) -> Result<Arc<OpenUser>, Failure> {
         let user = self.users.locate_user(caller).await?;
-        let age_max = self.context.time_limits.consent_age_max;
-        let within = self.context.time_limits.read_timeout;
-        user.shard.group.ensure_fresh(age_max, within).await?;
+        let limits = &self.context.time_limits;
+        user.shard.group.ensure_fresh(limits.consent_age_max, limits.read_timeout).await?;
+
         let slice = self.users.open_user(&user)?;
         self.users.recheck_user(caller, &user)?;
-        Ok((Some(slice), ProfileSource::VisitorSlice))
+        Ok(slice)
     }
 
+    /// Ranks the items and explains them. Without `rng`, there is no exploration.
     fn rank_items(
         &self,
-        ranked_for: RankedUser<'_>,
+        user: RankedUser<'_>,
         query: &RecommendQuery,
         shown: ShownItems,
         decision: &Decision,
-        draws: Option<CounterRng>,
+        rng: Option<CounterRng>,
     ) -> Result<RankedResponse, Failure> {
-        let RankedUser { caller, context: user, record, label } = ranked_for;
-        let history = self.find_history(record, &user.blocked, decision.granted_signals)?;
+        let caller = user.caller;
+        let history =
+            self.find_history(user.record, &user.context.blocked, decision.granted_signals)?;
         let popular = self.popular_items(decision);
         let now = self.context.now();
         let catalog = self.catalog.view_for(query.attribute_access, now);
+        let floors = self.find_floors(decision);
+
         let disclosure = if decision.location_domain.as_ref() == Some(self.context.domain()) {
             HistoryDisclosure::Named
         } else {
             HistoryDisclosure::Hidden
         };
-        let floors = self.find_floors(decision);
-        let can_read_counts = decision.granted_signals.contains(Signal::Aggregate);
-        let released = self.events.steering.find_exposure().filter(|_| can_read_counts);
-        let request = RecommendationInput {
+        let exposure_release = self.events.steering.find_exposure();
+        let released_exposure = match &exposure_release {
+            Some(release) if decision.granted_signals.contains(Signal::Aggregate) => {
+                release.select_for(user.label, floors)
+            }
+            _ => ReleasedExposure::default(),
+        };
+        let exploration_share_max = if rng.is_some() {
+            find_exploration(query, &catalog).unwrap_or(self.ranking.exploration_share_max)
+        } else {
+            Ratio::ZERO
+        };
+
+        let input = RecommendationInput {
             decision,
             floors,
             query,
@@ -332,97 +400,128 @@ impl RecommendService {
             disclosure,
             shown: &shown,
             popular: &popular,
-            exposure: released.as_ref().map(|it| it.select_for(label, floors)).unwrap_or_default(),
+            exposure: released_exposure,
             objectives: self.ranking.objectives,
-            exploration_share_max: draws.map_or(Ratio::ZERO, |_| {
-                find_exploration(query, &catalog).unwrap_or(self.ranking.exploration_share_max)
-            }),
-            rng: draws.unwrap_or(CounterRng::new(0)),
+            exploration_share_max,
+            rng: rng.unwrap_or(CounterRng::new(0)),
         };
         let meter = &self.context.stage_meter;
-        let ranking = meter.run_stage(RequestStage::Rank, || recommend_items(&request, &catalog));
-        record.inspect(|record| self.users.shards.open_users.recount_bytes(record));
+        let ranking = meter.run_stage(RequestStage::Rank, || recommend_items(&input, &catalog));
+
+        // The ranking caches what it derives from the history, so the user's entry in the cache may have grown.
+        if let Some(record) = user.record {
+            self.users.shards.open_users.recount_bytes(record);
+        }
         for fault in &ranking.failures {
             tracing::error!(%fault, "a source failed");
         }
-        let rows: Vec<_> = ranking.items.iter().map(|item| item.index).collect();
-        let measure = || self.list_meter.measure_rows(caller.home(), decision, &catalog, &rows);
-        let measured = meter.run_stage(RequestStage::Measure, measure);
+
+        let indices: Vec<_> = ranking.items.iter().map(|item| item.index).collect();
+        let measured = meter.run_stage(RequestStage::Measure, || {
+            self.list_meter.measure_items(caller.home(), decision, &catalog, &indices)
+        });
         let objectives = find_objectives(query, &catalog).unwrap_or(self.ranking.objectives);
         let exposure =
             ListExposure::from_ranking(&ranking, &catalog, objectives.has_fair_attention());
-        let notices = list_notices(&request, &catalog, &ranking);
-        let next_page = ranking.has_more.then(|| {
-            let shown = ShownItems::after_page(&request, &catalog, &ranking);
-            self.context
-                .keys
-                .cluster
-                .current_keys()
-                .pages
-                .seal_token(&shown, caller.user_identity())
-        });
-        let life_ms =
-            if query.purpose == ListPurpose::Feed { FEED_LIFE_MS } else { MESSAGE_LIFE_MS };
-        let ends = ranking.items.iter().filter_map(|item| catalog.metadata(item.index)?.expires);
-        let texts = self.load_list_texts(query, &ranking);
-        let explain = || items_to_proto(&ranking, &catalog, &history, disclosure, query, &texts);
-        let answer = v1::RecommendResponse {
-            expires_at: time_to_rfc3339(ends.fold(now.plus_ms(life_ms), Ord::min)),
-            items: meter.run_stage(RequestStage::Explain, explain),
-            row: query.row.clone(),
-            kind: find_row_kind(query, &catalog).map(|kind| kind.as_str().to_owned()),
-            next_page: next_page.flatten(),
-            notices,
-            main_parameters: main_parameters(&ranking, &texts),
-            ..v1::RecommendResponse::default()
-        };
-        let explored = explored_to_proto(&ranking, &catalog);
+
         Ok(RankedResponse {
-            response: answer,
-            floors_unmet: unmet_constraints_to_proto(&ranking),
-            explored,
+            response: self.build_response(caller, &input, &catalog, &ranking),
+            unmet_minimums: unmet_constraints_to_proto(&ranking),
+            explored: explored_to_proto(&ranking, &catalog),
             measured,
             exposure,
         })
     }
 
-    /// Returns the texts of reasons and main parameters, in the language of the request.
-    fn load_list_texts(&self, query: &RecommendQuery, ranking: &RankingResult) -> TextCatalog {
-        let language = query.language.as_deref().and_then(Language::from_tag).unwrap_or_default();
-        let shop = self.users.shards.cached_shop();
-        let own = shop.texts.get(language.tag()).into_iter().flat_map(|own| &own.texts);
-        let sections = ["by_shop.", "parameter.", "reason."];
-        let own = own.filter(|(key, _)| sections.iter().any(|it| key.starts_with(it)));
-        let texts = TextCatalog::new(language).with_replacements(own);
-        // Replacements slow each lookup, so most lists go without.
-        if shop.name.is_empty() || !has_shop_choice(ranking) {
-            return texts;
+    /// Fills in the fields of a response that follow from the ranking.
+    fn build_response(
+        &self,
+        caller: &VerifiedCaller,
+        input: &RecommendationInput<'_>,
+        catalog: &CatalogView<'_>,
+        ranking: &RankingResult,
+    ) -> v1::RecommendResponse {
+        let query = input.query;
+        let notices = list_notices(input, catalog, ranking);
+
+        let next_page = if ranking.has_more {
+            let shown = ShownItems::after_page(input, catalog, ranking);
+            let keys = self.context.keys.cluster.current_keys();
+            keys.pages.seal_token(&shown, caller.user_identity())
+        } else {
+            None
+        };
+
+        let life_ms =
+            if query.purpose == ListPurpose::Feed { FEED_LIFE_MS } else { MESSAGE_LIFE_MS };
+        let expires_at = ranking.cap_at_first_expiry(catalog, input.now.plus_ms(life_ms));
+
+        let texts = self.load_texts(query, ranking);
+        let items = self.context.stage_meter.run_stage(RequestStage::Explain, || {
+            items_to_proto(ranking, catalog, input.history, input.disclosure, query, &texts)
+        });
+
+        v1::RecommendResponse {
+            expires_at: time_to_rfc3339(expires_at),
+            items,
+            row: query.row.clone(),
+            kind: find_row_kind(query, catalog).map(|kind| kind.as_str().to_owned()),
+            next_page,
+            notices,
+            main_parameters: main_parameters(ranking, &texts),
+            ..v1::RecommendResponse::default()
         }
-        texts.with_shop_name(&shop.name)
     }
 
+    /// Returns the texts of reasons and main parameters, in the language of the request and with the shop's own wording.
+    fn load_texts(&self, query: &RecommendQuery, ranking: &RankingResult) -> TextCatalog {
+        let language = query.language.as_deref().and_then(Language::from_tag).unwrap_or_default();
+        let shop = self.users.shards.cached_shop();
+
+        // Each replacement slows every lookup, so add only those that this response can need.
+        let replacements = shop
+            .texts
+            .get(language.tag())
+            .into_iter()
+            .flat_map(|shop_texts| &shop_texts.texts)
+            .filter(|(key, _)| TEXT_SECTIONS.iter().any(|section| key.starts_with(section)));
+        let texts = TextCatalog::new(language).with_replacements(replacements);
+
+        if !shop.name.is_empty() && has_shop_choice(ranking) {
+            texts.with_shop_name(&shop.name)
+        } else {
+            texts
+        }
+    }
+
+    /// Returns the part of the user's history that the granted signals allow. It is cached with the user's record.
     fn find_history(
         &self,
         user: Option<&Arc<OpenUser>>,
         blocked: &[ItemId],
         granted: SignalSet,
     ) -> Result<Arc<KeptHistory>, Failure> {
-        let record = user.map(|user| self.context.open_local(&user.record)).transpose()?;
-        let build = || KeptHistory::from(build_history(record, blocked, granted));
-        Ok(match user {
-            Some(user) => user.history.get_or_derive((granted, blocked.to_vec()), build),
-            None => Arc::new(build()),
-        })
+        let Some(user) = user else {
+            return Ok(Arc::new(KeptHistory::from(build_history(None, blocked, granted))));
+        };
+
+        let record = self.context.open_local(&user.record)?;
+        Ok(user.history.get_or_derive((granted, blocked.to_vec()), || {
+            KeptHistory::from(build_history(Some(record), blocked, granted))
+        }))
     }
 
+    /// Returns the privacy thresholds: the stricter of the decision's and this domain's.
     pub(super) fn find_floors(&self, decision: &Decision) -> CountFloors {
         self.context.policy.find_release_floors(decision.count_floors(), self.context.now())
     }
 
+    /// Returns the popular items that pass the privacy threshold, or none if the decision forbids aggregate counts.
     pub(super) fn popular_items(&self, decision: &Decision) -> Arc<PopularItems> {
         if !decision.granted_signals.contains(Signal::Aggregate) {
             return Arc::default();
         }
+
         let floors = self.find_floors(decision);
         let built_ms = self.catalog.view().served_lists().map_or(0, |lists| lists.stamp.built_ms);
         self.popularity_cache.get_or_compute(floors, built_ms, || {
@@ -436,6 +535,40 @@ impl RecommendService {
     }
 }
 
+fn check_response_size(response: &v1::RecommendResponse) -> Result<(), Failure> {
+    if response.encoded_len() <= RESPONSE_BYTES_MAX {
+        return Ok(());
+    }
+
+    let message = format!(
+        "the response is larger than {} MiB; lower limit, or name fewer attributes in include",
+        RESPONSE_BYTES_MAX >> 20
+    );
+    Err(Failure::invalid_field("include", message))
+}
+
+/// Returns the label with what is known only after the ranking.
+fn complete_label(
+    list: &LabeledList,
+    response: &v1::RecommendResponse,
+    exposure: &ListExposure,
+) -> ListLabel {
+    let is_counted = list.person.is_some();
+    ListLabel {
+        items: Some(response.items.len() as u32),
+        explored: if is_counted { exposure.name_explored() } else { Vec::new() },
+        ..list.label.clone()
+    }
+}
+
+fn home_unreachable_notice() -> v1::Notice {
+    v1::Notice {
+        key: "home_unreachable".into(),
+        text: "the user's home domain did not answer, so these recommendations could not use their profile"
+            .into(),
+    }
+}
+
 fn wrong_profile_domain(home: &DomainId) -> Failure {
     Failure::new(
         ErrorKind::Stale,
@@ -443,7 +576,7 @@ fn wrong_profile_domain(home: &DomainId) -> Failure {
     )
 }
 
-/// Converts a decision for the answer.
+/// Converts a decision for the response.
 fn decision_to_proto(decision: &Decision) -> v1::Decision {
     v1::Decision {
         variant: decision.variant.to_string(),
@@ -465,12 +598,4 @@ fn decision_to_proto(decision: &Decision) -> v1::Decision {
         linked_store: decision.linked_placement.to_string(),
         ..v1::Decision::default()
     }
-}
-
-fn decision_with_source(
-    decision: &Decision,
-    source: ProfileSource,
-    log_id: String,
-) -> v1::Decision {
-    v1::Decision { profile_source: source.as_str().into(), log_id, ..decision_to_proto(decision) }
 }

@@ -77,7 +77,7 @@ impl ListMeter {
     }
 
     /// Measures a list, unless the user's pack limits what sums may reveal.
-    pub(in crate::service) fn measure_rows(
+    pub(in crate::service) fn measure_items(
         &self,
         home: &Jurisdiction,
         decision: &Decision,
