@@ -27,7 +27,8 @@ impl ServePlan {
             let public = node.find_text("edge").filter(|_| client.has_tls());
             lines.push(self.describe_next_steps(public.unwrap_or(address)));
         }
-        if node.find_text("storage.backup").is_none() {
+        let copy_kind = find_copy_kind(&self.folder.data_dir());
+        if node.find_text("storage.backup").is_none() && copy_kind != Some("trial") {
             lines.push(
                 "There is no backup: add --backup with a folder or s3://BUCKET/PREFIX.".into(),
             );
@@ -36,7 +37,7 @@ impl ServePlan {
             lines.extend(address.list_warnings(client.has_tls()));
         }
         lines.extend(self.list_tls_warnings(&settings));
-        match find_copy_kind(&self.folder.data_dir()) {
+        match copy_kind {
             Some("trial") => lines.push(TRIAL_WARNING.into()),
             kind if kind.is_some() || self.is_new_copy => lines.push(COPY_WARNING.into()),
             _ => {}
