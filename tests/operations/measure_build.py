@@ -1,4 +1,4 @@
-"""Counts the instructions of a list with callgrind, on one node and one router with MovieLens.
+"""Counts the instructions of a recommendation and of an event with callgrind, on MovieLens.
 
 BAILIWICK=PROGRAM python3 tests/operations/measure_build.py prepare    # once, in an empty folder
 BAILIWICK=PROGRAM python3 tests/operations/measure_build.py lists      # for each build
@@ -7,6 +7,7 @@ Each count begins with a copy of the prepared state. Its profiles stay in `state
 """
 
 import gzip
+import itertools
 import json
 import os
 import random
@@ -35,6 +36,7 @@ USERS = 24
 LISTS = 100
 # A build of the lists may fall into a round, so the cheapest round counts.
 ROUNDS = 3
+EVENT_NUMBERS = itertools.count()
 
 
 def run(*words):
@@ -134,6 +136,28 @@ def send_lists(requests):
     return True
 
 
+def send_events(callers):
+    link = HTTPConnection(EDGE)
+    for headers in callers:
+        number = next(EVENT_NUMBERS)
+        body = {"events": [{"id": f"e{number}", "item": str(number % 100 + 1), "kind": "view"}]}
+        patient = {"x-request-timeout-ms": "10000", **headers}
+        link.request("POST", "/v1/events", json.dumps(body), patient)
+        response = link.getresponse()
+        answer = json.load(response)
+        check_status(response.status, [200], answer)
+        assert answer["accepted"] == 1, answer
+    return True
+
+
+def print_instructions(kind, pids, send, requests):
+    rounds = [eventually(partial(count_instructions, pids, send, requests)) for _ in range(ROUNDS)]
+    busy, seconds = min(rounds, key=lambda counted: counted[0]["node"])
+    rests = [count_instructions(pids, time.sleep, seconds)[0] for _ in range(ROUNDS)]
+    each = {role: (busy[role] - min(rest[role] for rest in rests)) // LISTS for role in pids}
+    print(f"{kind}: {sum(each.values())} instructions a request, {each}", flush=True)
+
+
 def measure_lists(stack):
     restore_state()
     callgrind = ["valgrind", "--tool=callgrind", "--instr-atstart=no", "--fair-sched=yes"]
@@ -147,12 +171,8 @@ def measure_lists(stack):
         bodies = [{"exclude": [str(chance.randrange(1, 1000))]} for _ in range(LISTS)]
         requests = [(body, chance.choice(callers)) for body in bodies]
         eventually(partial(send_lists, [({}, caller) for caller in callers]))
-        count = partial(count_instructions, pids, send_lists, requests)
-        rounds = [eventually(count) for _ in range(ROUNDS)]
-        busy, seconds = min(rounds, key=lambda counted: counted[0]["node"])
-        rests = [count_instructions(pids, time.sleep, seconds)[0] for _ in range(ROUNDS)]
-        each = {role: (busy[role] - min(rest[role] for rest in rests)) // LISTS for role in pids}
-        print(f"{kind}: {sum(each.values())} instructions a list, {each}", flush=True)
+        print_instructions(kind, pids, send_lists, requests)
+    print_instructions("an event", pids, send_events, [chance.choice(users) for _ in range(LISTS)])
 
 
 if __name__ == "__main__":

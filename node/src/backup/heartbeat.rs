@@ -5,6 +5,7 @@
 //! A missing heartbeat loses no data: the backup only looks older than it is.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use bailiwick_core::ids::{GroupId, UnixMillis};
 use bailiwick_core::time::DAY_MS;
@@ -20,14 +21,16 @@ use crate::join::join_all;
 const HEARTBEATS_DIR: &str = "heartbeats";
 /// An idle group still reads its manifest after this many rounds, to notice if it has vanished.
 const SKIPPED_ROUNDS_MAX: u32 = 60;
-/// A group has this share of a round to confirm that it is idle.
-const BARRIER_DIVISOR: u32 = 4;
+/// The time that a group has to confirm that it is idle. A stopping node waits for it.
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A group whose last round has left nothing to copy.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct IdleGroup {
     claim_id: u64,
     last_index: u64,
+    /// The end of the last rewrite before that round. The next one calls for a new chain.
+    rewritten_at: Option<UnixMillis>,
     checked_at: UnixMillis,
     next_check_at: UnixMillis,
 }
@@ -44,13 +47,14 @@ impl BackupWriter {
         &self,
         group: &RaftGroup,
         manifest: &BackupManifest,
-        checked_at: UnixMillis,
+        rewritten_at: Option<UnixMillis>,
     ) {
         if !self.skips_idle_rounds(group) {
             return;
         }
         let Some(chain) = manifest.chains.last() else { return };
 
+        let checked_at = self.now();
         let pause = self.settings.interval * SKIPPED_ROUNDS_MAX;
         let mut next_check_at = checked_at.plus_ms(pause.as_millis() as i64);
         // Erasures wait for the oldest chain to expire, which it does when the second one is old enough.
@@ -62,6 +66,7 @@ impl BackupWriter {
         let idle = IdleGroup {
             claim_id: manifest.claim_id,
             last_index: chain.last_index,
+            rewritten_at,
             checked_at,
             next_check_at,
         };
@@ -72,7 +77,7 @@ impl BackupWriter {
     pub(super) fn find_idle(&self, group: &RaftGroup) -> Option<IdleGroup> {
         let idle = *self.idle_groups.lock().get(group.id())?;
         let is_unchanged = group.reader().applied_state().applied_index() == idle.last_index
-            && !self.parts.machine.upkeep.was_rewritten_since(idle.checked_at);
+            && self.parts.machine.upkeep.last_rewrite() == idle.rewritten_at;
         let is_recent = (idle.checked_at..idle.next_check_at).contains(&self.now());
 
         (is_unchanged && is_recent).then_some(idle)
@@ -81,7 +86,7 @@ impl BackupWriter {
     /// Asks the group's quorum whether it is idle, since this replica may lag. Otherwise its rounds resume.
     async fn confirm_idle(&self, group: &RaftGroup, claim_id: u64) -> Option<(GroupId, u64)> {
         self.find_idle(group)?;
-        let barrier = group.read_barrier(self.settings.interval / BARRIER_DIVISOR).await;
+        let barrier = group.read_barrier(BARRIER_TIMEOUT).await;
 
         match self.find_idle(group) {
             Some(idle) if barrier.is_ok() && idle.claim_id == claim_id => {
@@ -100,17 +105,19 @@ impl BackupWriter {
         let groups: Vec<_> = self.parts.groups.iter_served().collect();
         let checks = groups.iter().map(|group| self.confirm_idle(group, claim_id));
         let idle: BTreeMap<_, _> = join_all(checks).await.into_iter().flatten().collect();
-        if idle.is_empty() {
-            return Ok(());
-        }
 
-        let heartbeat = BackupHeartbeat {
-            at_ms: now.0,
-            claim_id,
-            last_indexes: idle.iter().map(|(group, index)| (group.to_string(), *index)).collect(),
-        };
-        let name = format!("{HEARTBEATS_DIR}/{}", self.parts.context.identity.name);
-        self.store.put(&name, heartbeat.encode_to_vec()).await?;
+        // Only a group's writer vouches for it, so that the recovery point rests on the same clock as the manifest.
+        let mut heartbeat =
+            BackupHeartbeat { at_ms: now.0, claim_id, ..BackupHeartbeat::default() };
+        for group in groups.iter().filter(|group| self.is_writer_of(group)) {
+            if let Some(&last_index) = idle.get(group.id()) {
+                heartbeat.last_indexes.insert(group.id().to_string(), last_index);
+            }
+        }
+        if !heartbeat.last_indexes.is_empty() {
+            let name = format!("{HEARTBEATS_DIR}/{}", self.parts.context.identity.name);
+            self.store.put(&name, heartbeat.encode_to_vec()).await?;
+        }
 
         for (group, state) in self.parts.machine.upkeep.backups.lock().iter_mut() {
             if idle.contains_key(group) {

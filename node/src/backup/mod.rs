@@ -36,7 +36,7 @@ use bailiwick_proto::failure::Failure;
 pub(crate) use self::claim::mark_as_original;
 pub use self::claim::{find_copy_kind, is_new_copy, is_trial, mark_as_copy};
 pub use self::reader::BackupReader;
-pub use self::restore::{check_empty, restore_node, restore_node_as};
+pub use self::restore::{RestoreRefusal, check_empty, restore_node, restore_node_as};
 pub(crate) use self::store::BackupStore;
 pub(crate) use self::writer::{BackupRound, BackupWriter};
 
@@ -109,6 +109,9 @@ pub enum BackupError {
     /// A restore would overwrite data, or found a second domain beside the first.
     #[error("{0}")]
     Living(String),
+    /// A restore needs other flags or keys.
+    #[error(transparent)]
+    Restore(#[from] RestoreRefusal),
     /// A file or a folder of the node can't be used.
     #[error("could not {action} {path}: {source}")]
     Io {

@@ -257,7 +257,7 @@ impl BackupWriter {
             conflict = self.store.find_conflict(claim, self.now(), self.settings.interval).await?;
         }
         self.parts.machine.report("backup writers", conflict);
-        self.write_heartbeat(claimed?.id).await?;
+        let claim_id = claimed?.id;
 
         let data_dir = &self.parts.machine.config.data_dir;
         self.store.copy_decisions(data_dir, self.now(), round).await?;
@@ -271,7 +271,13 @@ impl BackupWriter {
         // The mirror of an empty domain must not delete the models of the one that it should have been restored from.
         let is_own = self.parts.machine.upkeep.last_backup(&self.parts.groups).is_some();
         let is_writer = is_own && self.parts.learning.leads_domain();
-        self.store.copy_models(is_writer.then_some(data_dir), self.now(), round).await
+        self.store.copy_models(is_writer.then_some(data_dir), self.now(), round).await?;
+
+        // The other rounds copy all groups, and the last one has no time to wait for a quorum.
+        if round == BackupRound::Timed {
+            self.write_heartbeat(claim_id).await?;
+        }
+        Ok(())
     }
 
     pub(super) fn is_writer_of(&self, group: &RaftGroup) -> bool {
@@ -338,7 +344,7 @@ impl BackupWriter {
             return Ok(());
         }
         self.idle_groups.lock().remove(group.id());
-        let began_at = self.now();
+        let rewritten_at = self.parts.machine.upkeep.last_rewrite();
         let claim_id = self.require_claim(round).await?.id;
         let mut manifest = self.open_manifest(group.id(), round).await?;
         let is_new_writer = manifest.claim_id != claim_id && manifest.cluster_id == cluster_id;
@@ -394,7 +400,7 @@ impl BackupWriter {
         drop(backups);
 
         if manifest.claim_id == claim_id {
-            self.note_if_idle(group, &manifest, began_at);
+            self.note_if_idle(group, &manifest, rewritten_at);
         }
         Ok(())
     }

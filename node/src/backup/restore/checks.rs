@@ -5,7 +5,7 @@ use bailiwick_net::TrustBundle;
 use bailiwick_net::renewal::ProcessCertificates;
 use bailiwick_net::tls::GraceScope;
 
-use super::NodeRestore;
+use super::{NodeRestore, RestoreRefusal};
 use crate::backup::BackupError;
 
 impl NodeRestore<'_> {
@@ -22,11 +22,9 @@ impl NodeRestore<'_> {
         // An expired certificate is fine here, because `cluster revive` renews it afterwards.
         own.verifier.begin_grace(self.identity.domain.clone(), GraceScope::AnyKey);
 
-        own.verifier.check_own(&own.credentials).map_err(|refusal| {
-            BackupError::other(format!(
-                "{refusal}: restore with a new line of `bailiwick cluster invite --restore`"
-            ))
-        })
+        own.verifier
+            .check_own(&own.credentials)
+            .map_err(|refusal| RestoreRefusal::Certificate(Box::new(refusal)).into())
     }
 
     /// Refuses a trust bundle that lacks a domain. The node could not follow the log, and would wait for ever.
@@ -44,17 +42,13 @@ impl NodeRestore<'_> {
             .domains()
             .keys()
             .filter(|domain| !bundle.domains.contains_key(*domain))
-            .map(DomainId::as_str)
+            .map(DomainId::to_string)
             .collect();
         if untrusted.is_empty() {
             return Ok(());
         }
 
-        Err(BackupError::other(format!(
-            "this copy of pki/ is older than the backup, and lacks the trust in {}: restore with a copy from after \
-             the last `cluster init`, or see `Copies of pki/` in docs/guides/regions.md",
-            untrusted.join(", ")
-        )))
+        Err(RestoreRefusal::UntrustedDomains(untrusted).into())
     }
 
     /// Requires the current receipt key. Without it, the domain could neither register the node nor replace the key.
@@ -69,8 +63,6 @@ impl NodeRestore<'_> {
             return Ok(());
         }
 
-        Err(BackupError::other(format!(
-            "the backup needs receipt-{number}.key: restore with a copy of pki/ from after `cluster new-keys`"
-        )))
+        Err(RestoreRefusal::MissingReceiptKey(number).into())
     }
 }

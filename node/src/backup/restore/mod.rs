@@ -12,6 +12,7 @@
 //! | `shard_split` | divides the user shards of the backup into more |
 
 mod checks;
+mod refusal;
 mod replay;
 mod shard_split;
 mod staging;
@@ -34,6 +35,7 @@ use bailiwick_raft::store::{DataDir, StateStore, StoreOptions};
 use bailiwick_raft::types::{LogVersion, Membership};
 use bailiwick_raft::wal::{LogOptions, RealDisk, WriteAheadLog};
 
+pub use self::refusal::RestoreRefusal;
 use self::replay::jump_ahead;
 use self::shard_split::GroupLayout;
 pub use self::staging::{check_empty, restore_node, restore_node_as};
@@ -232,9 +234,7 @@ impl<'a> NodeRestore<'a> {
     ) -> Result<(), BackupError> {
         self.check_trust()?;
         if self.layout.is_shard_split() && version < LogVersion::DIVIDED_GROUPS {
-            return Err(BackupError::other(
-                "--groups needs a backup from after `cluster finalize-upgrade` in all domains",
-            ));
+            return Err(RestoreRefusal::SplitBeforeUpgrade.into());
         }
 
         // What was said about the replay no longer applies.
@@ -319,7 +319,7 @@ impl<'a> NodeRestore<'a> {
             return Err(error);
         }
         if !self.options.skips_damage {
-            return Err(BackupError::other(format!("{error}: put it back, or add --skip-damaged")));
+            return Err(RestoreRefusal::Damaged(Box::new(error)).into());
         }
 
         self.report.push(format!("{error}: {consequence}."));

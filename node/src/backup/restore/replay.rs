@@ -17,7 +17,7 @@ use openraft::storage::{RaftLogStorage as _, RaftStateMachine as _};
 use openraft::{EntryPayload, RaftSnapshotBuilder as _};
 use prost::Message as _;
 
-use super::{INDEX_JUMP, NodeRestore};
+use super::{INDEX_JUMP, NodeRestore, RestoreRefusal};
 use crate::backup::BackupError;
 use crate::backup::chains::chain_folder;
 use crate::backup::reader::{find_unbroken, format_time};
@@ -151,11 +151,8 @@ impl NodeRestore<'_> {
         }
 
         // Times are printed in whole seconds, so this rounds up.
-        let earliest_ms = chains.first().map_or(0, |chain| chain.began_ms + 1000);
-        Err(BackupError::other(format!(
-            "the backup has no fitting snapshot of {group}; the earliest time for --until is {}",
-            format_time(UnixMillis(earliest_ms))
-        )))
+        let earliest = UnixMillis(chains.first().map_or(0, |chain| chain.began_ms + 1000));
+        Err(RestoreRefusal::NoSnapshot { group: group.clone(), earliest }.into())
     }
 
     async fn install_snapshot(

@@ -13,6 +13,7 @@ use bailiwick_raft::store::StateStore;
 use bailiwick_raft::store::group::AppliedUpdate;
 use bailiwick_raft::store::machine::StateView;
 
+use super::RestoreRefusal;
 use crate::backup::BackupError;
 
 /// The number of user shards in a backup, and in the node that is restored from it.
@@ -65,9 +66,7 @@ impl GroupLayout {
             return Err(self.name_missing_group());
         }
         if stated > stored && !wanted.is_multiple_of(stated) {
-            let message =
-                format!("the domain has {stated} user shards by now: add --groups {stated}");
-            return Err(BackupError::other(message));
+            return Err(RestoreRefusal::SplitSinceBackup(stated).into());
         }
 
         let is_multiple = wanted > 0 && wanted.is_multiple_of(stored);
@@ -82,9 +81,7 @@ impl GroupLayout {
         } else {
             "set `users_groups` as it was".to_owned()
         };
-        Err(BackupError::other(format!(
-            "the backup has {stored} user shards, not {wanted}: {remedy}"
-        )))
+        Err(RestoreRefusal::ShardCount { stored, wanted, remedy }.into())
     }
 
     /// Checks that a restored group is of the same split as the backup's first one. Groups are copied one by one, so
@@ -96,9 +93,7 @@ impl GroupLayout {
     ) -> Result<(), BackupError> {
         let shards = first.map(|lineage| lineage.groups);
         if shards != own.map(|lineage| lineage.groups) {
-            return Err(BackupError::other(
-                "the backup ended before it had all groups of a division: restore the copy from before --groups",
-            ));
+            return Err(RestoreRefusal::UnfinishedSplit.into());
         }
         if shards.is_some_and(|count| count != u32::from(self.stored)) {
             return Err(self.name_missing_group());
