@@ -23,7 +23,7 @@ use crate::upstream::lease::{LEASE_TIMEOUT, renew_lease};
 
 /// The most items that one chunk of a batch may ask for.
 const CHUNK_ITEMS_MAX: u32 = 2000;
-/// A request for fewer items counts as this many, so that a chunk has at most 100 requests.
+/// The fewest items that a request counts for in a chunk, so that a chunk has at most 100 requests.
 const REQUEST_ITEMS_MIN: u32 = 20;
 /// The size limit for all answers of a batch. The router keeps them in memory, with their JSON, until the last one
 /// has arrived.
@@ -86,14 +86,14 @@ impl RouterState {
         admitted: &AdmittedRequest,
         request: &v1::RecommendRequest,
     ) -> HandlerResult<EncodedList> {
-        let mut list: EncodedList = self.forward(admitted, request).await?.downcast()?;
+        let mut response: EncodedList = self.forward(admitted, request).await?.downcast()?;
 
-        list.rest.home_edge = match list.rest.home_edge.take() {
+        response.rest.home_edge = match response.rest.home_edge.take() {
             Some(url) => Some(self.replace_dead_edge(url)),
             None => admitted.home_edge.clone(),
         };
-        self.count_variant(&list.rest);
-        Ok(list)
+        self.count_variant(&response.rest);
+        Ok(response)
     }
 
     /// Forwards a batch in chunks, so that no answer exceeds the size limit of a message. Each chunk waits for the API
@@ -121,7 +121,7 @@ impl RouterState {
             let answered_before = answers.len();
             answers.extend(response.answers.into_iter().take_while(|answer| !is_deferred(answer)));
             if answers.len() == answered_before {
-                return Err(Failure::broken("a node has answered no request of the batch"));
+                return Err(Failure::broken("the node answered none of the batch's requests"));
             }
             if total_bytes > BATCH_BYTES_MAX {
                 let message = format!(
@@ -157,7 +157,7 @@ impl RouterState {
         }
 
         let response = self.forward(admitted, request).await?.downcast()?;
-        let home_edge = if admitted.token.is_none() { self.find_own_edge() } else { None };
+        let home_edge = if admitted.token.is_none() { self.own_edge() } else { None };
         Ok(v1::RecordEventsResponse { home_edge, ..response })
     }
 
@@ -221,7 +221,7 @@ impl RouterState {
         request: &dyn AnyRequest,
     ) -> HandlerResult<v1::UserToken> {
         let token: v1::UserToken = self.forward(admitted, request).await?.downcast()?;
-        Ok(v1::UserToken { home_edge: self.find_own_edge().or(token.home_edge), ..token })
+        Ok(v1::UserToken { home_edge: self.own_edge().or(token.home_edge), ..token })
     }
 
     fn list_edges(&self, admitted: &AdmittedRequest) -> v1::ListEdgesResponse {

@@ -377,7 +377,7 @@ impl RouterState {
             RequestRoute::Unavailable => Err(unreachable_failure().into()),
             route @ RequestRoute::Forward(_) => {
                 admitted.route = route;
-                admitted.round_trip = self.find_round_trip(&view, admitted, home);
+                admitted.round_trip = self.max_round_trip(&view, admitted, home);
                 Ok(())
             }
         }

@@ -11,7 +11,7 @@ use bailiwick_proto::store::{DecidedPack, DecisionRecord, ExploredItem, ListLabe
 use prost::Message as _;
 
 use super::UserAccess;
-use super::caller::VerifiedCaller;
+use super::recommend::RecommendContext;
 use super::user::access::LocalUser;
 use super::user::context::UserContext;
 
@@ -32,17 +32,25 @@ pub(super) struct DecisionSubject<'a> {
     pub(super) location: &'a Jurisdiction,
 }
 
+/// What the log stores about a request besides the policy's input and its decision.
+struct LogEntry<'a> {
+    id: [u8; 16],
+    subject: DecisionSubject<'a>,
+    pseudonym: Option<Vec<u8>>,
+    /// The encoded [`ListLabel`] of a recommendation. It is empty for events.
+    label: Vec<u8>,
+}
+
 impl UserAccess {
     /// Logs the decision for a recommendation. Returns its id, and the text that the response carries as `log_id`.
-    pub(super) fn log_list(
+    pub(super) fn log_recommendation(
         &self,
-        caller: &VerifiedCaller,
-        user: &UserContext,
-        facts: &RequestFacts,
-        decision: &Decision,
+        ctx: RecommendContext<'_>,
         nonce: [u8; 8],
         label: &ListLabel,
     ) -> Result<(LogId, String), Failure> {
+        let RecommendContext { caller, user, facts, decision, .. } = ctx;
+
         let keys = self.context.keys.cluster.current_keys();
         let encoded_label = label.encode_to_vec();
         let id = keys.log_ids.derive_id(nonce, &encoded_label);
@@ -54,8 +62,9 @@ impl UserAccess {
             home: caller.home(),
             location: &caller.location,
         };
-        let pseudonym = find_cached_pseudonym(user);
-        let log_id = self.write_decision(subject, pseudonym, facts, decision, id, encoded_label)?;
+        let entry =
+            LogEntry { id, subject, pseudonym: cached_pseudonym(user), label: encoded_label };
+        let log_id = self.write_decision(entry, facts, decision)?;
         Ok((log_id, id_text))
     }
 
@@ -69,20 +78,19 @@ impl UserAccess {
         let mut id = [0; 16];
         self.context.entropy.fill(&mut id)?;
 
-        let pseudonym = subject.user.and_then(find_pseudonym);
-        self.write_decision(subject, pseudonym, facts, decision, id, Vec::new())?;
+        let pseudonym = subject.user.and_then(read_pseudonym);
+        let entry = LogEntry { id, subject, pseudonym, label: Vec::new() };
+        self.write_decision(entry, facts, decision)?;
         Ok(())
     }
 
     fn write_decision(
         &self,
-        subject: DecisionSubject<'_>,
-        pseudonym: Option<Vec<u8>>,
+        entry: LogEntry<'_>,
         facts: &RequestFacts,
         decision: &Decision,
-        id: [u8; 16],
-        label: Vec<u8>,
     ) -> Result<LogId, Failure> {
+        let LogEntry { id, subject, pseudonym, label } = entry;
         let log_id = LogId { id, log_days: decision.policy.limits.get(LimitKind::LogDays) };
         let record = DecisionRecord {
             format: decision_log::FORMAT,
@@ -133,25 +141,25 @@ impl UserAccess {
 
 /// Returns the user's pseudonym in the decision log, or `None` if the user's key can't be read. Such a user still gets
 /// contextual recommendations, which are logged without a user.
-fn find_pseudonym(user: &LocalUser) -> Option<Vec<u8>> {
+fn read_pseudonym(user: &LocalUser) -> Option<Vec<u8>> {
     let shard = &user.shard;
     let subjects = read_decision_subjects(shard.group.reader(), &shard.cipher, &user.key).ok()?;
     Some(subjects.current.into())
 }
 
-/// Like [`find_pseudonym`], but caches the result with the user's decrypted records. It can't become stale, because a
+/// Returns the user's pseudonym, and caches it with the user's decrypted records. It can't become stale, because a
 /// new key rewrites those records, which evicts the user from the cache.
-fn find_cached_pseudonym(user: &UserContext) -> Option<Vec<u8>> {
+fn cached_pseudonym(user: &UserContext) -> Option<Vec<u8>> {
     let local_user = user.at_home.as_ref()?;
-    let Some(cached) = &user.person else {
-        return find_pseudonym(local_user);
+    let Some(cached_user) = &user.cached_user else {
+        return read_pseudonym(local_user);
     };
-    if let Some(pseudonym) = cached.decision_subject.get() {
+    if let Some(pseudonym) = cached_user.decision_subject.get() {
         return Some(pseudonym.clone());
     }
 
-    let pseudonym = find_pseudonym(local_user)?;
-    Some(cached.decision_subject.get_or_init(|| pseudonym).clone())
+    let pseudonym = read_pseudonym(local_user)?;
+    Some(cached_user.decision_subject.get_or_init(|| pseudonym).clone())
 }
 
 /// Builds the record of explored items. It doesn't identify the user, since the decision's own record does that where

@@ -45,7 +45,7 @@ pub use learning::TrainingService;
 pub use peer_calls::PeerCallHandler;
 pub use recommend::RecommendService;
 pub use remote_domain::RemoteDomainClient;
-pub(crate) use report::{ListMeter, UnsentCounts};
+pub(crate) use report::{ResultMeter, UnsentCounts};
 pub use user::access::UserAccess;
 pub use user::revision_tracker::RevisionTracker;
 pub use user_controls::UserService;

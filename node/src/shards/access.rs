@@ -84,7 +84,7 @@ impl GroupAccess {
     }
 
     /// Returns what `read` has last found about a user, unless the group has applied a command since.
-    pub(crate) fn recall_known(
+    pub(crate) fn cached_known_user(
         &self,
         user: &UserKey,
         read: impl FnOnce() -> Result<KnownUser, Failure>,

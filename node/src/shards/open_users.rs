@@ -10,7 +10,7 @@ use std::sync::{Arc, OnceLock};
 use bailiwick_core::ids::ItemId;
 use bailiwick_core::pinned::{LocalDomain, Pinned};
 use bailiwick_core::policy::SignalSet;
-use bailiwick_node_ranking::recommend::{KeptHistory, KeptValue};
+use bailiwick_node_ranking::recommend::{CachedHistory, CachedValue};
 use bailiwick_node_users::consent_receipt::LastReceipt;
 use bailiwick_node_users::crypto::UserKey;
 use bailiwick_node_users::{UserCache, UserRecord};
@@ -31,7 +31,7 @@ pub(crate) struct OpenUser {
     pub(crate) key: UserKey,
     pub(crate) record: Pinned<UserRecord>,
     /// The history by the granted signals and the blocks from home.
-    pub(crate) history: KeptValue<(SignalSet, Vec<ItemId>), KeptHistory>,
+    pub(crate) history: CachedValue<(SignalSet, Vec<ItemId>), CachedHistory>,
     pub(crate) last_receipt: LastReceipt,
     /// The user's name in the decision log.
     pub(crate) decision_subject: OnceLock<Vec<u8>>,
@@ -41,7 +41,7 @@ pub(crate) struct OpenUser {
 
 impl OpenUser {
     fn count_bytes(&self) -> usize {
-        let of_history = |history: Arc<KeptHistory>| {
+        let of_history = |history: Arc<CachedHistory>| {
             let blocked = history.blocked.iter().map(ItemId::as_str);
             count_text_bytes(blocked) + history.count_derived_bytes()
         };
@@ -146,7 +146,7 @@ impl OpenUsers {
         let record = read()?;
         let can_keep = had_replica && has_replica();
         let stored_bytes = record.get_local(local).map_or(USER_BYTES, count_stored_bytes);
-        let history = KeptValue::default();
+        let history = CachedValue::default();
         let user = Arc::new(OpenUser {
             key: *key,
             record,

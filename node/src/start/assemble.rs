@@ -65,8 +65,8 @@ impl NodeComponents {
             steering: Default::default(),
             offload,
             clock_monitor: self.new_clock_monitor(),
-            item_catalog: Arc::clone(&self.catalog),
-            catalog: Arc::clone(&items),
+            catalog: Arc::clone(&self.catalog),
+            catalog_service: Arc::clone(&items),
         });
         let erasures = Arc::new(self.build_erasure_service(&events));
         let upkeep = Arc::new(self.build_upkeep(&erasures, running, backup.clone()));
@@ -128,9 +128,11 @@ impl NodeComponents {
             revisions: Arc::clone(&self.revisions),
             control: Arc::clone(&self.control),
             catalog: Arc::clone(&self.catalog),
-            items: Arc::clone(items),
+            catalog_service: Arc::clone(items),
             events: Arc::clone(events),
-            list_meter: crate::service::ListMeter::new(&self.context.keys.cluster.first.log_ids),
+            result_meter: crate::service::ResultMeter::new(
+                &self.context.keys.cluster.first.log_ids,
+            ),
             popularity_cache: PopularityCache::default(),
             ranking: config.ranking,
         }

@@ -132,7 +132,7 @@ fn build_failure_response(
     // Browsers and most HTTP libraries drop the token when they follow a redirect to another origin. The response then
     // names this edge, so that the client can send its request here directly.
     if failure.kind() == ErrorKind::Unauthenticated && !parts.headers.contains_key(AUTHORIZATION) {
-        let home_edge = if operation.may_redirect() { state.find_own_edge() } else { None };
+        let home_edge = if operation.may_redirect() { state.own_edge() } else { None };
         return failure.without_token(home_edge).into_response();
     }
     failure.into_response()

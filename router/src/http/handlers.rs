@@ -38,7 +38,7 @@ impl RouterState {
             }
             Operation::ExportUser => self.stream_user_export(admitted, request.downcast()?).await,
             Operation::Erase => {
-                let edge = self.config.own_edge_url.clone().or_else(|| self.find_own_edge());
+                let edge = self.config.own_edge_url.clone().or_else(|| self.own_edge());
                 let (_, prefix) = split_edge_url(edge.as_deref().unwrap_or_default());
                 build_erasure_response(&self.erase(admitted).await?, prefix)
             }

@@ -102,7 +102,7 @@ impl RouterState {
         }
     }
 
-    pub(crate) fn find_own_edge(&self) -> Option<String> {
+    pub(crate) fn own_edge(&self) -> Option<String> {
         self.find_edge(&self.cluster_view.current(), &self.local_domain)
     }
 

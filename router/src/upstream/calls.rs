@@ -19,7 +19,7 @@ use rand::Rng as _;
 use tokio::time::Instant;
 use tonic::{Code, Status};
 
-use super::hints::{HintKey, choose_holder};
+use super::hints::{HintKey, choose_replica};
 use crate::admission::admitted_request::AdmittedRequest;
 use crate::metrics::{CallLabels, CallOutcome};
 use crate::state::{RouterState, UNAVAILABLE_RETRY_DELAY, unreachable_failure};
@@ -40,16 +40,16 @@ struct UpstreamAttempt {
     node: Arc<UpstreamNode>,
     home_status: HomeStatus,
     rank: AttemptRank,
-    /// `None` without a user, and for a node of another domain.
+    /// The key of the user's replica hint. `None` without a user, and for a node of another domain.
     hint_key: Option<HintKey>,
 }
 
 /// The rank of a node in the route.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum AttemptRank {
-    /// In the first of several domains, so it must leave part of the timeout to the others.
+    /// The node is in the first of several domains, so it must leave part of the timeout to the others.
     FirstOfSeveral,
-    /// In any other position.
+    /// The node is in a later domain, or the route has only one.
     Other,
 }
 
@@ -159,11 +159,11 @@ impl RouterState {
         let node = &attempt.node;
         let started_at = Instant::now();
         let in_flight = node.health.track_request();
-        let reply = tokio::time::timeout(timeout, node.client.call(call, timeout)).await;
+        let call_result = tokio::time::timeout(timeout, node.client.call(call, timeout)).await;
         drop(in_flight);
 
         let effect = operation.effect();
-        let (outcome, result) = match reply {
+        let (outcome, result) = match call_result {
             Ok(Ok(response)) => {
                 if let Some(key) = attempt.hint_key
                     && let Some(hint) = HolderHint::from_metadata(response.metadata())
@@ -193,7 +193,7 @@ impl RouterState {
         match outcome {
             CallOutcome::Answered | CallOutcome::Refused => {
                 if node.health.record_answer(elapsed) {
-                    tracing::info!(node = %site.name, "a node is back");
+                    tracing::info!(node = %site.name, "node marked healthy");
                 }
             }
             // A short timeout is not the node's fault. Otherwise a client with a timeout of 1 ms could mark all nodes
@@ -201,7 +201,7 @@ impl RouterState {
             CallOutcome::TimedOut if elapsed < self.health_timeout(node) => {}
             CallOutcome::TimedOut | CallOutcome::Lost => {
                 if node.health.record_failure() {
-                    tracing::warn!(node = %site.name, domain = %site.domain, "a node is down");
+                    tracing::warn!(node = %site.name, domain = %site.domain, "node marked unhealthy");
                 }
             }
         }
@@ -213,13 +213,13 @@ impl RouterState {
         if *node.domain() == self.local_domain {
             PROBE_TIMEOUT
         } else {
-            PROBE_TIMEOUT + allow_travel_time(read_round_trip(node))
+            PROBE_TIMEOUT + allow_travel_time(round_trip_to(node))
         }
     }
 
     /// Returns the round-trip time to the farthest domain that a request needs. These are its first target and its
     /// user's home, or all domains for shared data, whose Raft leader can be anywhere.
-    pub(crate) fn find_round_trip(
+    pub(crate) fn max_round_trip(
         &self,
         view: &ClusterView,
         admitted: &AdmittedRequest,
@@ -236,7 +236,7 @@ impl RouterState {
             let domain = Some(node.domain());
             let is_needed = is_shared || domain == first_target || domain == home;
             if is_needed && node.health.is_up() {
-                round_trip = round_trip.max(read_round_trip(node));
+                round_trip = round_trip.max(round_trip_to(node));
             }
         }
         round_trip
@@ -264,7 +264,7 @@ impl RouterState {
 }
 
 /// Returns a node's typical latency. For a distant node, that is mostly the network's round-trip time.
-fn read_round_trip(node: &UpstreamNode) -> Duration {
+fn round_trip_to(node: &UpstreamNode) -> Duration {
     Duration::try_from_secs_f64(node.health.latency_s()).unwrap_or_default()
 }
 
@@ -312,7 +312,7 @@ pub(crate) fn pick_nodes(
     let mut picked = Vec::with_capacity(count);
 
     let preferred = hint
-        .and_then(|hint| choose_holder(&candidates, hint, effect))
+        .and_then(|hint| choose_replica(&candidates, hint, effect))
         .or_else(|| candidates.iter().position(|node| node.health.is_awake_with_room()));
     if let Some(index) = preferred {
         picked.push(Arc::clone(candidates.swap_remove(index)));
@@ -424,9 +424,10 @@ mod tests {
     const SETTINGS_FRAME: [u8; 9] = [0, 0, 0, 4, 0, 0, 0, 0, 0];
 
     async fn call(address: SocketAddr, timeout: Duration) -> Status {
-        let endpoint = Endpoint::try_from(format!("http://{address}")).unwrap();
-        let endpoint =
-            endpoint.http2_keep_alive_interval(PING_INTERVAL).keep_alive_timeout(PING_INTERVAL);
+        let endpoint = Endpoint::try_from(format!("http://{address}"))
+            .unwrap()
+            .http2_keep_alive_interval(PING_INTERVAL)
+            .keep_alive_timeout(PING_INTERVAL);
         let erase = PublicCall {
             path: "/bailiwick.v1.Person/Erase".to_owned(),
             caller: Default::default(),

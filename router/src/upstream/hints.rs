@@ -81,7 +81,7 @@ impl HintCache {
 ///
 /// A holder names the leader first. A write must reach it anyway. A read finds the user's last write applied there, and
 /// the user's rows open.
-pub(super) fn choose_holder(
+pub(super) fn choose_replica(
     nodes: &[&Arc<UpstreamNode>],
     hint: &HolderHint,
     effect: CallEffect,

@@ -38,17 +38,17 @@ pub struct ItemTrials {
 pub(super) type CandidatesBasis = (i64, Option<UnixMillis>);
 
 pub(super) fn build_exploration(
-    request: &RecommendationInput<'_>,
+    input: &RecommendationInput<'_>,
     catalog: &CatalogView<'_>,
 ) -> ExplorationOptions {
-    let share_max = request.exploration_share_max;
+    let share_max = input.exploration_share_max;
     if share_max == Ratio::ZERO {
         return ExplorationOptions::default();
     }
 
-    let popular = request.popular.find_scores(catalog);
-    let trials = request.exposure.item_trials;
-    let today = request.now.0.div_euclid(DAY_MS);
+    let popular = input.popular.find_scores(catalog);
+    let trials = input.exposure.item_trials;
+    let today = input.now.0.div_euclid(DAY_MS);
     let basis = (today, trials.map(|trials| trials.released_at));
     let candidates = popular.exploration.get_or_derive(basis, || {
         let mut candidates = list_candidates(catalog, &popular, today);
@@ -57,7 +57,7 @@ pub(super) fn build_exploration(
         }
         candidates.into()
     });
-    ExplorationOptions { share_max, candidates: Arc::clone(&candidates), draws: request.rng }
+    ExplorationOptions { share_max, candidates: Arc::clone(&candidates), draws: input.rng }
 }
 
 /// Returns the recent items, and then the newest others that have no released count.

@@ -25,18 +25,15 @@ impl Fatigue {
     pub(super) const NAME: &'static str = "fatigue";
 
     /// A showing counts as ignored unless the user has taken the item since.
-    pub(super) fn from_history(
-        request: &RecommendationInput<'_>,
-        catalog: &CatalogView<'_>,
-    ) -> Self {
-        let history = request.history;
+    pub(super) fn from_history(input: &RecommendationInput<'_>, catalog: &CatalogView<'_>) -> Self {
+        let history = input.history;
         let mut taken_at = BTreeMap::new();
         for own in history.explicit.iter().chain(&history.behavior).filter(|own| own.weight > 0.0) {
             let at = taken_at.entry(&own.item).or_insert(own.at);
             *at = own.at.max(*at);
         }
-        let now = request.faded_to();
-        let is_mail = request.query.purpose == ListPurpose::Notification;
+        let now = input.faded_to();
+        let is_mail = input.query.purpose == ListPurpose::Notification;
         let half_life_ms = if is_mail { MAIL_HALF_LIFE_MS } else { HALF_LIFE_MS };
         let mut factors = BTreeMap::new();
         for (item, times) in &history.showings {
@@ -44,7 +41,7 @@ impl Fatigue {
             let ignored = times.iter().filter(|at| Some(*at) > taken_at.get(item));
             let count: f32 =
                 ignored.map(|at| ((at.0 - now.0).min(0) as f32 / half_life_ms).exp2()).sum();
-            if count > 0.0 && request.can_use_item(catalog, index) {
+            if count > 0.0 && input.can_use_item(catalog, index) {
                 factors.insert(index, SHOWING_FACTOR.powf(count).max(FACTOR_MIN));
             }
         }

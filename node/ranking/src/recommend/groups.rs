@@ -26,10 +26,10 @@ pub(super) struct GroupRule {
 impl GroupRule {
     /// Returns `None` if each item stands alone. For a visitor, no item has a private attribute.
     pub(super) fn from_request(
-        request: &RecommendationInput<'_>,
+        input: &RecommendationInput<'_>,
         catalog: &CatalogView<'_>,
     ) -> Option<Self> {
-        let query = request.query;
+        let query = input.query;
         let mask = catalog.attribute_mask(query.attribute_access);
         let distinct = match &query.distinct {
             Some(name) => mask.is_visible(name).then(|| name.clone()),
@@ -92,7 +92,7 @@ pub(super) struct ItemGroups<'a> {
 impl<'a> ItemGroups<'a> {
     /// With `distinct: title`, the copies of the `known` items stay out too.
     pub(super) fn new(
-        request: &RecommendationInput<'a>,
+        input: &RecommendationInput<'a>,
         rule: GroupRule,
         catalog: &'a CatalogView<'a>,
         playback: Option<&'a Playback<'a>>,
@@ -107,7 +107,7 @@ impl<'a> ItemGroups<'a> {
             rule,
             catalog,
             playback,
-            shown: request.shown,
+            shown: input.shown,
             known_titles,
             groups: RefCell::default(),
         }

@@ -20,15 +20,15 @@ use crate::catalog::CatalogView;
 const FADING_STEP_MS: i64 = 10 * 60 * 1000;
 
 /// A value that is derived again when its basis changes.
-pub struct KeptValue<B, T>(Mutex<Option<(B, Arc<T>)>>);
+pub struct CachedValue<B, T>(Mutex<Option<(B, Arc<T>)>>);
 
-impl<B, T> Default for KeptValue<B, T> {
+impl<B, T> Default for CachedValue<B, T> {
     fn default() -> Self {
         Self(Mutex::new(None))
     }
 }
 
-impl<B: PartialEq, T> KeptValue<B, T> {
+impl<B: PartialEq, T> CachedValue<B, T> {
     /// Returns the value for a basis. It replaces that of another basis.
     pub fn get_or_derive(&self, basis: B, derive: impl FnOnce() -> T) -> Arc<T> {
         let mut kept = self.0.lock();
@@ -69,18 +69,18 @@ pub(super) struct ResolvedHistory {
 
 /// A history, with the data that rankings in one catalog have derived from it.
 #[derive(Default)]
-pub struct KeptHistory {
+pub struct CachedHistory {
     history: UserHistory,
-    resolved: KeptValue<HistoryBasis, ResolvedHistory>,
+    resolved: CachedValue<HistoryBasis, ResolvedHistory>,
 }
 
-impl From<UserHistory> for KeptHistory {
+impl From<UserHistory> for CachedHistory {
     fn from(history: UserHistory) -> Self {
-        Self { history, resolved: KeptValue::default() }
+        Self { history, resolved: CachedValue::default() }
     }
 }
 
-impl Deref for KeptHistory {
+impl Deref for CachedHistory {
     type Target = UserHistory;
 
     fn deref(&self) -> &UserHistory {
@@ -88,7 +88,7 @@ impl Deref for KeptHistory {
     }
 }
 
-impl KeptHistory {
+impl CachedHistory {
     /// Returns the bytes of the derived data, without those of the history itself.
     pub fn count_derived_bytes(&self) -> usize {
         let Some(resolved) = self.resolved.get_last() else { return 0 };

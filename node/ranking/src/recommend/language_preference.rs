@@ -31,7 +31,7 @@ pub(super) enum LanguageBasis {
 
 impl LanguageBasis {
     /// Returns its name among the main parameters, unless the app has chosen the language itself.
-    pub(super) fn name_parameter(self) -> Option<&'static str> {
+    pub(super) fn parameter_name(self) -> Option<&'static str> {
         match self {
             Self::Request => None,
             Self::Reader => Some("language_of_reader"),
@@ -51,25 +51,25 @@ pub(super) struct LanguagePreference<'a> {
 impl<'a> LanguagePreference<'a> {
     /// Returns `None` if the request prefers no language.
     pub(super) fn from_request(
-        request: &'a RecommendationInput<'_>,
+        input: &'a RecommendationInput<'_>,
         row: &RequestedRow<'_>,
         plan: &RankingPlan<'a>,
     ) -> Option<Self> {
         let catalog = plan.evidence.catalog;
-        if let Some(tag) = request.query.language.as_ref().filter(|_| request.can_use_context()) {
+        if let Some(tag) = input.query.language.as_ref().filter(|_| input.can_use_context()) {
             return Self::from_tag(tag, catalog);
         }
 
         // A search and declared languages say what the user wants, and a guess must not outweigh that.
         let is_stated =
-            request.query.words.is_some() || !request.history.interests.languages.is_empty();
+            input.query.words.is_some() || !input.history.interests.languages.is_empty();
         if is_stated || row.definition.infer_language == Some(false) || !catalog.has_languages() {
             return None;
         }
         match plan.occasion() {
-            Occasion::Profile | Occasion::Session => Self::from_reader(request, plan),
+            Occasion::Profile | Occasion::Session => Self::from_reader(input, plan),
             Occasion::NoSeeds if row.kind != RowKind::New && !row.kind.is_own_history() => {
-                Self::from_country(request, plan)
+                Self::from_country(input, plan)
             }
             _ => None,
         }
@@ -90,11 +90,11 @@ impl<'a> LanguagePreference<'a> {
 
     /// Weighs a language by the root of its share in the history, or in the session if that is larger. Abroad, the
     /// languages of a history would hint at the user's origin, so it counts only at home.
-    fn from_reader(request: &RecommendationInput<'_>, plan: &RankingPlan<'a>) -> Option<Self> {
+    fn from_reader(input: &RecommendationInput<'_>, plan: &RankingPlan<'a>) -> Option<Self> {
         let mut weights: Vec<(&str, f32)> = Vec::new();
         let mut other_language = 1.0_f32;
         for seeds in plan.list_seeds() {
-            if seeds.occasion == Occasion::Profile && !can_show_history(request) {
+            if seeds.occasion == Occasion::Profile && !can_show_history(input) {
                 continue;
             }
             let counts = count_languages(seeds, plan.evidence.catalog);
@@ -112,12 +112,12 @@ impl<'a> LanguagePreference<'a> {
     }
 
     /// Weighs a language by its lift in the country. An item without a known lift is as popular there as anywhere.
-    fn from_country(request: &RecommendationInput<'_>, plan: &RankingPlan<'a>) -> Option<Self> {
-        let granted = request.decision.variant.required_signals();
+    fn from_country(input: &RecommendationInput<'_>, plan: &RankingPlan<'a>) -> Option<Self> {
+        let granted = input.decision.variant.required_signals();
         if !granted.contains(Signal::Context) || !granted.contains(Signal::Aggregate) {
             return None;
         }
-        let lifts = plan.evidence.find_language_lifts(request.location);
+        let lifts = plan.evidence.find_language_lifts(input.location);
         if lifts.values().all(|lift| (lift - 1.0).abs() < 0.01) {
             return None;
         }

@@ -29,19 +29,21 @@ mod shared;
 mod source_table;
 mod sources;
 
-pub use blend_learning::{BlendLesson, HeldBackOrder, OrderLesson, choose_order_priors};
+pub use blend_learning::{
+    BlendTrainingData, HeldBackOrder, OrderTrainingData, choose_order_priors,
+};
 pub use explain::{
     HistoryDisclosure, explored_to_proto, has_shop_choice, items_to_proto, main_parameters,
     unmet_constraints_to_proto,
 };
 pub use exploration::ItemTrials;
 pub use history::{InterestProfile, PastInteraction, UserHistory};
-pub use kept::{KeptHistory, KeptValue};
-pub use notices::{check_against_catalog, list_notices};
+pub use kept::{CachedHistory, CachedValue};
+pub use notices::{build_notices, check_against_catalog};
 pub use page::ShownItems;
 pub use popular::{PopularItems, PopularityCache};
 pub use quality::QualityTest;
-pub use row::{find_exploration, find_objectives, find_row_kind};
+pub use row::{row_exploration, row_kind, row_objectives};
 
 use std::sync::Arc;
 
@@ -73,7 +75,8 @@ use sources::{FollowedSource, prefer_languages};
 /// The catalog size from which a ranking can take long enough to delay Raft's heartbeats.
 const LONG_RANKING_ITEMS_MIN: usize = 50_000;
 
-/// The counts of what earlier results have shown, as far as the privacy threshold releases them.
+/// How often earlier results have shown items and creators. Counts below the privacy threshold are
+/// left out.
 #[derive(Clone, Copy, Default)]
 pub struct ReleasedExposure<'a> {
     /// The impressions and clicks of explored items.
@@ -97,14 +100,14 @@ pub struct RecommendationInput<'a> {
     /// The youngest age that the user can have, in years.
     pub age_min: u8,
     /// The user's history. It is empty if nothing may be read.
-    pub history: &'a KeptHistory,
-    /// Whether the answer may show items of that history.
+    pub history: &'a CachedHistory,
+    /// Whether the response may name items of the user's history.
     pub disclosure: HistoryDisclosure,
     /// The items of earlier pages.
     pub shown: &'a ShownItems,
-    /// The released popularity counts of this domain, best first.
+    /// The popular items of this domain that pass the privacy threshold, best first.
     pub popular: &'a PopularItems,
-    /// The released exposure counts of this domain.
+    /// The exposure counts of this domain that pass the privacy threshold.
     pub exposure: ReleasedExposure<'a>,
     /// The node's objectives besides relevance. A row may have its own.
     pub objectives: SlateObjectives,
@@ -126,7 +129,7 @@ impl RecommendationInput<'_> {
     }
 
     /// Returns the indices of those of `items` that exist and may shape the slate.
-    fn find_usable_items(&self, catalog: &CatalogView<'_>, items: &[ItemId]) -> Vec<ItemIndex> {
+    fn usable_items(&self, catalog: &CatalogView<'_>, items: &[ItemId]) -> Vec<ItemIndex> {
         let mut indices = ids_to_indices(catalog, items);
         indices.retain(|index| self.can_use_item(catalog, *index));
         indices
@@ -135,24 +138,22 @@ impl RecommendationInput<'_> {
 
 /// Ranks the current items of the catalog for one request.
 pub fn recommend_items(
-    request: &RecommendationInput<'_>,
+    input: &RecommendationInput<'_>,
     catalog: &CatalogView<'_>,
 ) -> RankingResult {
-    if request.decision.variant == AlgorithmVariant::Silent {
+    if input.decision.variant == AlgorithmVariant::Silent {
         return RankingResult::default();
     }
 
-    match shared::find_shared_slate(request, catalog, &|request| rank_catalog(request, catalog)) {
-        Some(result) => result,
-        None => rank_catalog(request, catalog),
-    }
+    shared::find_shared_slate(input, catalog, &|input| rank_catalog(input, catalog))
+        .unwrap_or_else(|| rank_catalog(input, catalog))
 }
 
 /// Ranks the catalog without looking for a shared slate.
-fn rank_catalog(request: &RecommendationInput<'_>, catalog: &CatalogView<'_>) -> RankingResult {
+fn rank_catalog(input: &RecommendationInput<'_>, catalog: &CatalogView<'_>) -> RankingResult {
     run_ranking(catalog.len(), || {
-        let evidence = Evidence::from_served(catalog, request.floors);
-        rank_row(request, RequestedRow::resolve(request, catalog), evidence)
+        let evidence = Evidence::from_served(catalog, input.floors);
+        rank_row(input, RequestedRow::resolve(input, catalog), evidence)
     })
 }
 
@@ -171,44 +172,41 @@ fn run_ranking<T>(catalog_len: usize, ranking: impl FnOnce() -> T) -> T {
 
 /// Assembles the sources, filters and scorer for one row of recommendations, and ranks the items with them.
 fn rank_row(
-    request: &RecommendationInput<'_>,
+    input: &RecommendationInput<'_>,
     row: RequestedRow<'_>,
     evidence: Evidence<'_>,
 ) -> RankingResult {
     let catalog = evidence.catalog;
 
     // The response names the variant, so the ranking uses only the variant's signals, even if more are granted.
-    let signals = request.decision.variant.required_signals();
-    let plan = RankingPlan::from_request(request, &row, &evidence, signals);
+    let signals = input.decision.variant.required_signals();
+    let plan = RankingPlan::from_request(input, &row, &evidence, signals);
     if plan.passing.as_ref().is_some_and(|passing| passing.count() == 0) {
         return RankingResult::default();
     }
-    let mut ranking_request = build_ranking_request(request, &row, &plan, signals);
+    let mut ranking_request = build_ranking_request(input, &row, &plan, signals);
 
     let learned_blends = evidence.lists.map(|lists| lists.blends()).unwrap_or_default();
     let blends = row.choose_blends(&plan, learned_blends);
-    let scorer = plan.build_scorer(&blends).for_request(request, &row);
+    let scorer = plan.build_scorer(&blends).for_request(input, &row);
 
-    let playback = if row.kind == RowKind::Continue || !catalog.series().is_empty() {
-        Some(Playback::new(request, row.kind, catalog, plan.passing.clone()))
-    } else {
-        None
-    };
-    let languages = LanguagePreference::from_request(request, &row, &plan);
-    let mut sources = plan.build_sources(request, &blends, playback.as_ref());
+    let needs_playback = row.kind == RowKind::Continue || !catalog.series().is_empty();
+    let playback =
+        needs_playback.then(|| Playback::new(input, row.kind, catalog, plan.passing.clone()));
+    let languages = LanguagePreference::from_request(input, &row, &plan);
+    let mut sources = plan.build_sources(input, &blends, playback.as_ref());
     if let Some(languages) = &languages {
         sources = prefer_languages(sources, catalog, languages);
     }
 
-    let hidden = HiddenItems::from_request(request, &row, &evidence, playback.as_ref());
-    let groups = GroupRule::from_request(request, catalog).map(|rule| {
-        ItemGroups::new(request, rule, catalog, playback.as_ref(), hidden.list_indices())
-    });
+    let hidden = HiddenItems::from_request(input, &row, &evidence, playback.as_ref());
+    let groups = GroupRule::from_request(input, catalog)
+        .map(|rule| ItemGroups::new(input, rule, catalog, playback.as_ref(), hidden.indices()));
     let grouping = groups.as_ref().map(|groups| groups as &dyn ItemGrouping);
-    let filters = build_filters(request, catalog, plan.passing.clone(), hidden);
+    let filters = build_filters(input, catalog, plan.passing.clone(), hidden);
 
-    let followed = if row::is_led_by_follows(request, row.kind) {
-        let follows = request.find_usable_items(catalog, &request.history.follows);
+    let followed = if row::is_led_by_follows(input, row.kind) {
+        let follows = input.usable_items(catalog, &input.history.follows);
         FollowedSource::from_follows(catalog, &follows, &filters, ranking_request.limit)
     } else {
         None
@@ -229,47 +227,44 @@ fn rank_row(
     }
 
     add_unweighted_parameters(&mut result, catalog, languages.as_ref());
-    hide_sensitive_seeds(&mut result, request, catalog);
+    hide_sensitive_seeds(&mut result, input, catalog);
     result
 }
 
 fn build_ranking_request(
-    request: &RecommendationInput<'_>,
+    input: &RecommendationInput<'_>,
     row: &RequestedRow<'_>,
     plan: &RankingPlan<'_>,
     signals: SignalSet,
 ) -> RankingRequest {
     let catalog = plan.evidence.catalog;
 
-    let objectives = row.definition.objectives.unwrap_or(request.objectives);
+    let objectives = row.definition.objectives.unwrap_or(input.objectives);
     let target_distribution = if objectives.has_calibration() {
         plan.preferred_categories()
     } else {
         CategoryDistribution::default()
     };
-    let location = if objectives.has_nearness() && signals.contains(Signal::Context) {
-        Some(request.location.clone())
-    } else {
-        None
-    };
+    let uses_location = objectives.has_nearness() && signals.contains(Signal::Context);
+    let location = uses_location.then(|| input.location.clone());
 
     RankingRequest {
         granted_signals: signals,
-        limit: usize::try_from(request.query.limit).unwrap_or(usize::MAX),
-        constraints: slate_constraints(request.decision, plan),
+        limit: usize::try_from(input.query.limit).unwrap_or(usize::MAX),
+        constraints: slate_constraints(input.decision, plan),
         objectives: ObjectiveContext {
             objectives,
             target_distribution,
-            now: request.now,
+            now: input.now,
             location,
-            creator_debts: request.exposure.creator_debts.cloned(),
+            creator_debts: input.exposure.creator_debts.cloned(),
         },
-        exploration: if row.is_explorable(request) {
-            build_exploration(request, catalog)
+        exploration: if row.is_explorable(input) {
+            build_exploration(input, catalog)
         } else {
             ExplorationOptions::default()
         },
-        pins: row.list_pins(request, catalog),
+        pins: row.active_pins(input, catalog),
     }
 }
 
@@ -285,7 +280,7 @@ fn add_unweighted_parameters(
     }
 
     if let Some(languages) = languages
-        && let Some(source) = languages.basis.name_parameter()
+        && let Some(source) = languages.basis.parameter_name()
     {
         result.main_parameters.push(RankingParameter { source, weight: 0.0 });
     }
@@ -302,13 +297,13 @@ fn add_unweighted_parameters(
 /// may name it.
 fn hide_sensitive_seeds(
     result: &mut RankingResult,
-    request: &RecommendationInput<'_>,
+    input: &RecommendationInput<'_>,
     catalog: &CatalogView<'_>,
 ) {
     for item in &mut result.items {
         for (score, _) in &mut item.contributions {
             if let Some(seed) = score.explanation_item
-                && !request.can_use_item(catalog, seed)
+                && !input.can_use_item(catalog, seed)
             {
                 score.explanation_item = None;
             }
@@ -323,9 +318,10 @@ fn slate_constraints(decision: &Decision, plan: &RankingPlan<'_>) -> SlateConstr
 
     // Alternatives to an item are alike on purpose, so they need no diversity. Without an item in view, `similar` is a
     // feed like any other.
-    let has_alternatives = plan.row_kind == RowKind::Similar && plan.occasion() == Occasion::InView;
+    let shows_alternatives =
+        plan.row_kind == RowKind::Similar && plan.occasion() == Occasion::InView;
     SlateConstraints {
-        diversity: if has_alternatives { 0.0 } else { decision.diversity_floor() },
+        diversity: if shows_alternatives { 0.0 } else { decision.diversity_floor() },
         origin_quotas: decision.local_share().to_canonical(),
     }
 }

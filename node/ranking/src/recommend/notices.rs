@@ -42,17 +42,17 @@ pub fn check_against_catalog(
 /// Returns whether a row that rests on other people has no item from them. A filter may be the cause, so `for_you` says
 /// so only without one.
 fn lacks_users(
-    request: &RecommendationInput<'_>,
+    input: &RecommendationInput<'_>,
     catalog: &CatalogView<'_>,
     kind: RowKind,
     ranking: &RankingResult,
 ) -> bool {
-    let query = request.query;
+    let query = input.query;
     let rests_on_users = match kind {
         RowKind::Popular | RowKind::Trending | RowKind::Together | RowKind::Cart => true,
         RowKind::ForYou => {
             query.filter.conditions().next().is_none()
-                && request.popular.find_scores(catalog).is_empty()
+                && input.popular.find_scores(catalog).is_empty()
         }
         RowKind::Similar | RowKind::Related | RowKind::New | RowKind::Again | RowKind::Continue => {
             false
@@ -60,19 +60,19 @@ fn lacks_users(
     };
     let mut scores = ranking.items.iter().flat_map(|item| &item.contributions);
     rests_on_users
-        && request.decision.variant.required_signals().contains(Signal::Aggregate)
+        && input.decision.variant.required_signals().contains(Signal::Aggregate)
         && (query.candidates.is_none() && query.words.is_none() && query.page.is_none())
         && !scores.any(|(score, _)| is_evidence(kind, score))
 }
 
 /// Says why a row has only filler.
 fn describe_lack(
-    request: &RecommendationInput<'_>,
+    input: &RecommendationInput<'_>,
     catalog: &CatalogView<'_>,
     kind: RowKind,
 ) -> String {
-    let SupportFloor { item_min, pair_min } = request.floors.for_ordinary_items();
-    let has_counts = !request.popular.find_scores(catalog).is_empty();
+    let SupportFloor { item_min, pair_min } = input.floors.for_ordinary_items();
+    let has_counts = !input.popular.find_scores(catalog).is_empty();
     match kind {
         RowKind::Popular if has_counts => format!(
             "the items with {item_min} users or more are all filtered out, hidden or unavailable"
@@ -95,16 +95,16 @@ fn lacks_pairs(query: &RecommendQuery, kind: RowKind, ranking: &RankingResult) -
 }
 
 /// Returns the ways in which a slate is not what its request asked for.
-pub fn list_notices(
-    request: &RecommendationInput<'_>,
+pub fn build_notices(
+    input: &RecommendationInput<'_>,
     catalog: &CatalogView<'_>,
     ranking: &RankingResult,
 ) -> Vec<v1::Notice> {
-    let query = request.query;
-    let row = RequestedRow::resolve(request, catalog);
-    let granted = request.decision.variant.required_signals();
+    let query = input.query;
+    let row = RequestedRow::resolve(input, catalog);
+    let granted = input.decision.variant.required_signals();
     let mut notices = Vec::new();
-    if let Some(signal) = find_missing_signal(request, &row) {
+    if let Some(signal) = find_missing_signal(input, &row) {
         notices.push(build_notice(
             "signal_missing",
             format!(
@@ -135,8 +135,8 @@ pub fn list_notices(
             "no item of this list has a word of context.query".into(),
         ));
     }
-    if row.kind == row.definition.kind && lacks_users(request, catalog, row.kind, ranking) {
-        notices.push(build_notice("too_few_users", describe_lack(request, catalog, row.kind)));
+    if row.kind == row.definition.kind && lacks_users(input, catalog, row.kind, ranking) {
+        notices.push(build_notice("too_few_users", describe_lack(input, catalog, row.kind)));
     } else if lacks_pairs(query, row.kind, ranking) {
         notices.push(build_notice(
             "no_pairs",
@@ -152,12 +152,9 @@ fn build_notice(key: &str, text: String) -> v1::Notice {
 }
 
 /// Returns the first signal that a request needs and may not use.
-fn find_missing_signal(
-    request: &RecommendationInput<'_>,
-    row: &RequestedRow<'_>,
-) -> Option<Signal> {
-    let query = request.query;
-    let granted = request.decision.variant.required_signals();
+fn find_missing_signal(input: &RecommendationInput<'_>, row: &RequestedRow<'_>) -> Option<Signal> {
+    let query = input.query;
+    let granted = input.decision.variant.required_signals();
     let hidden =
         query.hide.filter(|kinds| *kinds != EventKindSet::default() && row.would_gaps_tell);
     let wanted = [
@@ -166,7 +163,7 @@ fn find_missing_signal(
         hidden.map(|_| Signal::Behavior),
     ];
     wanted.into_iter().flatten().find(|signal| match signal {
-        Signal::Behavior => !can_show_history(request),
+        Signal::Behavior => !can_show_history(input),
         _ => !granted.contains(*signal),
     })
 }

@@ -55,12 +55,12 @@ impl ShownItems {
 
     /// Returns the items of a request's earlier pages, with those of its own.
     pub fn after_page(
-        request: &RecommendationInput<'_>,
+        input: &RecommendationInput<'_>,
         catalog: &CatalogView<'_>,
         page: &RankingResult,
     ) -> Self {
-        let rule = GroupRule::from_request(request, catalog);
-        let mut shown = request.shown.clone();
+        let rule = GroupRule::from_request(input, catalog);
+        let mut shown = input.shown.clone();
         for item in page.items.iter().filter_map(|item| catalog.metadata(item.index)) {
             shown.items.push(shorten_hash(item.id.stable_hash()));
             shown

@@ -91,7 +91,7 @@ impl<'a> RankingPlan<'a> {
     }
 
     pub(super) fn from_request(
-        request: &RecommendationInput<'_>,
+        input: &RecommendationInput<'_>,
         row: &'a RequestedRow<'a>,
         evidence: &'a Evidence<'a>,
         granted: SignalSet,
@@ -99,7 +99,7 @@ impl<'a> RankingPlan<'a> {
         let mut seed_sets = if RequestedRow::is_plain(row.kind) {
             Vec::new()
         } else {
-            list_seed_sets(request, row.kind, evidence).into()
+            list_seed_sets(input, row.kind, evidence).into()
         };
         seed_sets.retain(|seeds| granted.contains(seeds.signal) && !seeds.items.is_empty());
 
@@ -109,28 +109,26 @@ impl<'a> RankingPlan<'a> {
         }
 
         let returning = match seed_sets.first() {
-            Some(seeds)
-                if seeds.occasion == Occasion::Session && row.is_hiding_nothing(request) =>
-            {
+            Some(seeds) if seeds.occasion == Occasion::Session && row.is_hiding_nothing(input) => {
                 Some(seeds.items.iter().map(|seed| seed.index).collect())
             }
             _ => None,
         };
         let plan = Self {
             returning,
-            passing: find_passing_items(request, row, evidence.catalog),
-            seen: find_seen_items(request, row, evidence.catalog),
+            passing: find_passing_items(input, row, evidence.catalog),
+            seen: find_seen_items(input, row, evidence.catalog),
             boosts: &row.boosts,
-            candidates_weight: request.query.candidates_weight,
+            candidates_weight: input.query.candidates_weight,
             vector_share: row.definition.vector_share.map(|share| share.get()),
             ..Self::new(evidence, seed_sets).for_row(row.kind)
         };
-        if !row.ranks_by_purchases(request) {
+        if !row.ranks_by_purchases(input) {
             return plan;
         }
 
-        plan.with_purchases(&request.history.behavior, request.faded_to(), |index| {
-            request.can_use_item(evidence.catalog, index)
+        plan.with_purchases(&input.history.behavior, input.faded_to(), |index| {
+            input.can_use_item(evidence.catalog, index)
         })
     }
 
@@ -332,14 +330,14 @@ impl<'a> RankingPlan<'a> {
     /// Returns all sources of a request, except that of the followed creators.
     pub(super) fn build_sources<'s>(
         &'s self,
-        request: &'s RecommendationInput<'_>,
+        input: &'s RecommendationInput<'_>,
         blends: &Blends,
         playback: Option<&Playback<'_>>,
     ) -> Vec<Box<dyn CandidateSource + 's>> {
         let catalog = self.evidence.catalog;
-        let query = request.query;
+        let query = input.query;
         let passing = self.passing.as_ref();
-        let popular = request.popular.find_scores(catalog);
+        let popular = input.popular.find_scores(catalog);
         let has_candidates = query.candidates.is_some();
         let mut sources: Vec<Box<dyn CandidateSource>> = Vec::new();
 
@@ -358,7 +356,7 @@ impl<'a> RankingPlan<'a> {
                 Some(playback) if self.row_kind == RowKind::Continue => {
                     AgainSource::from_playback(playback)
                 }
-                _ => AgainSource::new(request, self, &blends.get(Occasion::Again)),
+                _ => AgainSource::new(input, self, &blends.get(Occasion::Again)),
             };
             sources.push(Box::new(source));
 
@@ -371,7 +369,7 @@ impl<'a> RankingPlan<'a> {
         if !RequestedRow::is_plain(self.row_kind) {
             sources.push(Box::new(InterestSource {
                 catalog,
-                interests: &request.history.interests,
+                interests: &input.history.interests,
                 only_reorders: self.occasion() == Occasion::InView,
                 popular: Arc::clone(&popular),
             }));
@@ -396,32 +394,32 @@ impl<'a> RankingPlan<'a> {
 
 /// Returns the seeds from the items in view, the session and the profile, in the order in which they lead.
 fn list_seed_sets(
-    request: &RecommendationInput<'_>,
+    input: &RecommendationInput<'_>,
     row_kind: RowKind,
     evidence: &Evidence<'_>,
 ) -> [Arc<SeedItems>; 3] {
     let catalog = evidence.catalog;
-    let blocked = find_blocked_items(request, catalog);
+    let blocked = find_blocked_items(input, catalog);
 
-    let history = request.resolve_history(catalog);
+    let history = input.resolve_history(catalog);
     let profile =
-        history.seeds.get_or_init(|| Arc::new(build_profile_seeds(request, catalog, &blocked)));
+        history.seeds.get_or_init(|| Arc::new(build_profile_seeds(input, catalog, &blocked)));
 
-    let mut session_items = request.find_usable_items(catalog, &request.query.session);
+    let mut session_items = input.usable_items(catalog, &input.query.session);
     session_items.retain(|&index| !blocked.contains(index));
     let session = SeedItems::from_session(&session_items);
 
-    let in_view = build_in_view_seeds(request, row_kind, evidence);
+    let in_view = build_in_view_seeds(input, row_kind, evidence);
     [Arc::new(in_view), Arc::new(session), Arc::clone(profile)]
 }
 
 fn build_profile_seeds(
-    request: &RecommendationInput<'_>,
+    input: &RecommendationInput<'_>,
     catalog: &CatalogView<'_>,
     blocked: &ItemSet,
 ) -> SeedItems {
-    let history = request.history;
-    let (signal, behavior) = match request.decision.variant {
+    let history = input.history;
+    let (signal, behavior) = match input.decision.variant {
         AlgorithmVariant::ExplicitOnly => (Signal::Explicit, &[][..]),
         _ => (Signal::Behavior, history.behavior.as_slice()),
     };
@@ -433,18 +431,18 @@ fn build_profile_seeds(
             || catalog.find_index(&interaction.item).is_some_and(|index| !blocked.contains(index))
     });
 
-    let mut seeds = SeedItems::from_history(signal, interactions, catalog, request.faded_to());
-    seeds.items.retain(|seed| request.can_use_item(catalog, seed.index));
+    let mut seeds = SeedItems::from_history(signal, interactions, catalog, input.faded_to());
+    seeds.items.retain(|seed| input.can_use_item(catalog, seed.index));
     seeds
 }
 
 fn build_in_view_seeds(
-    request: &RecommendationInput<'_>,
+    input: &RecommendationInput<'_>,
     row_kind: RowKind,
     evidence: &Evidence<'_>,
 ) -> SeedItems {
     let catalog = evidence.catalog;
-    let query = request.query;
+    let query = input.query;
     let uses_cart = row_kind == RowKind::Cart || query.item.is_none();
     let cart = if uses_cart { query.items.as_slice() } else { &[] };
 

@@ -44,17 +44,17 @@ pub(super) struct Playback<'a> {
 impl<'a> Playback<'a> {
     /// In each series, the episode that was played last decides.
     pub(super) fn new(
-        request: &RecommendationInput<'_>,
+        input: &RecommendationInput<'_>,
         kind: RowKind,
         catalog: &'a CatalogView<'a>,
         passing: Option<PassingItems>,
     ) -> Self {
-        let filters = build_item_filters(request, passing);
+        let filters = build_item_filters(input, passing);
         let mut playback = Self { catalog, filters, due: Vec::new(), offers: RefCell::default() };
-        let stored = list_stored_plays(request, catalog);
+        let stored = list_stored_plays(input, catalog);
         let is_finished: BTreeMap<_, _> =
             stored.iter().map(|play| (play.index, play.is_finished)).collect();
-        let mut plays = list_current_items(request, kind, catalog);
+        let mut plays = list_current_items(input, kind, catalog);
         // Beside an episode that is playing, other rows offer the next one.
         if kind == RowKind::Continue {
             for play in &mut plays {
@@ -116,16 +116,16 @@ impl<'a> Playback<'a> {
 
 /// Returns the item in view and those of the session, the latest first. To look at an episode is no progress in `continue`.
 fn list_current_items(
-    request: &RecommendationInput<'_>,
+    input: &RecommendationInput<'_>,
     kind: RowKind,
     catalog: &CatalogView<'_>,
 ) -> Vec<PlayedItem> {
-    let query = request.query;
+    let query = input.query;
     let in_view = if kind == RowKind::Continue { &[] } else { query.item.as_slice() };
     let mut items = Vec::new();
     for (signal, ids) in [(Signal::Context, in_view), (Signal::Session, query.session.as_slice())] {
-        if request.decision.variant.required_signals().contains(signal) {
-            let indices = request.find_usable_items(catalog, ids).into_iter().rev();
+        if input.decision.variant.required_signals().contains(signal) {
+            let indices = input.usable_items(catalog, ids).into_iter().rev();
             items.extend(indices.map(|index| PlayedItem { index, is_finished: true, signal }));
         }
     }
@@ -134,18 +134,18 @@ fn list_current_items(
 
 /// Returns the plays of the history that are no skips, the latest first. One without a progress counts as finished.
 fn list_stored_plays(
-    request: &RecommendationInput<'_>,
+    input: &RecommendationInput<'_>,
     catalog: &CatalogView<'_>,
 ) -> Vec<PlayedItem> {
-    if !can_show_history(request) {
+    if !can_show_history(input) {
         return Vec::new();
     }
     let mut plays = Vec::new();
-    for own in request.history.behavior.iter().filter(|own| own.kinds().contains(EventKind::Play)) {
+    for own in input.history.behavior.iter().filter(|own| own.kinds().contains(EventKind::Play)) {
         let outcome = own.progress.map_or(PlayOutcome::Finished, PlayOutcome::from_progress);
         if outcome != PlayOutcome::Skipped
             && let Some(index) = catalog.find_index(&own.item)
-            && request.can_use_item(catalog, index)
+            && input.can_use_item(catalog, index)
         {
             let is_finished = outcome == PlayOutcome::Finished;
             plays.push((own.at, PlayedItem { index, is_finished, signal: Signal::Behavior }));

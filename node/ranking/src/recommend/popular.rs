@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::exploration::CandidatesBasis;
-use super::kept::KeptValue;
+use super::kept::CachedValue;
 use super::shared::SharedSlates;
 use crate::catalog::CatalogView;
 
@@ -34,7 +34,7 @@ pub struct PopularItems {
     counted: Vec<(ItemId, f64)>,
     listed: ListedAccess,
     /// The scores, by the catalog's revision.
-    scores: KeptValue<u64, PopularityScores>,
+    scores: CachedValue<u64, PopularityScores>,
 }
 
 /// The counts that may be taken from the served lists. The default takes none.
@@ -133,7 +133,7 @@ pub(super) struct PopularityScores {
     further: Option<ListedAccess>,
     by_category: OnceLock<HashMap<String, Vec<ItemIndex>>>,
     /// The items that exploration may draw.
-    pub(super) exploration: KeptValue<CandidatesBasis, Arc<[ExplorationCandidate]>>,
+    pub(super) exploration: CachedValue<CandidatesBasis, Arc<[ExplorationCandidate]>>,
     /// The slates that rest on these scores.
     pub(super) slates: SharedSlates,
 }
@@ -175,7 +175,7 @@ impl PopularityScores {
     }
 
     /// Returns the items that `may_pass` accepts, best first.
-    pub(super) fn list_indices(
+    pub(super) fn indices(
         &self,
         catalog: &CatalogView<'_>,
         may_pass: impl Fn(ItemIndex) -> bool + Copy,

@@ -126,7 +126,7 @@ impl QualityTest {
             // Writers wait for a view, so each case has its own.
             let catalog = catalog.view();
             let history = UserHistory { behavior: case.history.clone(), ..UserHistory::default() };
-            let request = RecommendationInput {
+            let input = RecommendationInput {
                 decision: &self.decision,
                 floors: self.floors,
                 query: &RecommendQuery { limit, items: case.in_view.clone(), ..plain.clone() },
@@ -150,7 +150,7 @@ impl QualityTest {
                 would_gaps_tell: false,
             };
             let evidence = Evidence::from_lists(&catalog, &lists, Some(&lists.trends), self.floors);
-            let slate = rank_row(&request, row, evidence.without_model()).items;
+            let slate = rank_row(&input, row, evidence.without_model()).items;
             slate
                 .iter()
                 .filter_map(|item| Some(catalog.metadata(item.index)?.id.clone()))

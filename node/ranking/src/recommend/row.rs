@@ -51,17 +51,17 @@ pub(super) fn find_definition<'a>(
 }
 
 /// Returns the kind of the row that a query names, for the query's arm.
-pub fn find_row_kind(query: &RecommendQuery, catalog: &CatalogView<'_>) -> Option<RowKind> {
+pub fn row_kind(query: &RecommendQuery, catalog: &CatalogView<'_>) -> Option<RowKind> {
     find_definition(query, catalog).map(|row| row.kind)
 }
 
 /// Returns the share of exploration that the query's row sets.
-pub fn find_exploration(query: &RecommendQuery, catalog: &CatalogView<'_>) -> Option<Ratio> {
+pub fn row_exploration(query: &RecommendQuery, catalog: &CatalogView<'_>) -> Option<Ratio> {
     find_definition(query, catalog)?.exploration
 }
 
 /// Returns the objectives that the query's row sets.
-pub fn find_objectives(
+pub fn row_objectives(
     query: &RecommendQuery,
     catalog: &CatalogView<'_>,
 ) -> Option<SlateObjectives> {
@@ -81,47 +81,47 @@ pub(super) fn leading_signal(kind: RowKind) -> Option<Signal> {
 }
 
 /// Returns whether a slate may consist of the user's own items. Abroad, such a slate would be the history itself.
-pub(super) fn can_show_history(request: &RecommendationInput<'_>) -> bool {
-    request.decision.variant.required_signals().contains(Signal::Behavior)
-        && request.disclosure == HistoryDisclosure::Named
+pub(super) fn can_show_history(input: &RecommendationInput<'_>) -> bool {
+    input.decision.variant.required_signals().contains(Signal::Behavior)
+        && input.disclosure == HistoryDisclosure::Named
 }
 
 /// Returns whether the slate is that of the followed creators, which the operator may not reorder.
-pub(super) fn is_led_by_follows(request: &RecommendationInput<'_>, kind: RowKind) -> bool {
-    request.decision.variant == AlgorithmVariant::Following
+pub(super) fn is_led_by_follows(input: &RecommendationInput<'_>, kind: RowKind) -> bool {
+    input.decision.variant == AlgorithmVariant::Following
         && matches!(kind, RowKind::ForYou | RowKind::Related)
 }
 
 impl<'a> RequestedRow<'a> {
     /// A row that was deleted a moment ago counts as `for_you`.
-    pub(super) fn resolve(request: &RecommendationInput<'_>, catalog: &'a CatalogView<'_>) -> Self {
-        let definition = find_definition(request.query, catalog).unwrap_or_default();
-        let granted = request.decision.variant.required_signals();
+    pub(super) fn resolve(input: &RecommendationInput<'_>, catalog: &'a CatalogView<'_>) -> Self {
+        let definition = find_definition(input.query, catalog).unwrap_or_default();
+        let granted = input.decision.variant.required_signals();
         let is_granted = match definition.kind {
             RowKind::Again | RowKind::Continue => {
-                can_show_history(request)
-                    || (granted.contains(Signal::Session) && !request.query.session.is_empty())
+                can_show_history(input)
+                    || (granted.contains(Signal::Session) && !input.query.session.is_empty())
             }
             kind => leading_signal(kind).is_none_or(|signal| granted.contains(signal)),
         };
         let boosts = match definition {
-            Cow::Borrowed(row) if !is_led_by_follows(request, row.kind) => {
-                row.boosts.iter().filter(|boost| is_active(&boost.schedule, request)).collect()
+            Cow::Borrowed(row) if !is_led_by_follows(input, row.kind) => {
+                row.boosts.iter().filter(|boost| is_active(&boost.schedule, input)).collect()
             }
             _ => Vec::new(),
         };
         let kind = if is_granted { definition.kind } else { RowKind::ForYou };
         let mut row = Self { kind, definition, boosts, would_gaps_tell: false };
-        row.would_gaps_tell = request.disclosure == HistoryDisclosure::Hidden
-            && (request.query.candidates.is_some()
-                || find_passing_items(request, &row, catalog)
+        row.would_gaps_tell = input.disclosure == HistoryDisclosure::Hidden
+            && (input.query.candidates.is_some()
+                || find_passing_items(input, &row, catalog)
                     .is_some_and(|indices| indices.count() <= NARROW_FILTER_ITEMS_MAX));
         row
     }
 
-    pub(super) fn hidden_events(&self, request: &RecommendationInput<'_>) -> HiddenEvents {
+    pub(super) fn hidden_events(&self, input: &RecommendationInput<'_>) -> HiddenEvents {
         let none = EventKindSet::default();
-        let query = request.query;
+        let query = input.query;
         match (query.hide.or(self.definition.hide), self.definition.kind) {
             _ if self.would_gaps_tell => HiddenEvents::Kinds(none),
             (Some(kinds), _) => HiddenEvents::Kinds(kinds),
@@ -129,7 +129,7 @@ impl<'a> RequestedRow<'a> {
                 HiddenEvents::Kinds(none)
             }
             (None, RowKind::ForYou | RowKind::Related) => HiddenEvents::All,
-            (None, RowKind::Together | RowKind::Cart) if can_show_history(request) => {
+            (None, RowKind::Together | RowKind::Cart) if can_show_history(input) => {
                 HiddenEvents::LastingPurchases
             }
             (None, _) => HiddenEvents::Kinds(none.with(EventKind::Purchase)),
@@ -137,19 +137,19 @@ impl<'a> RequestedRow<'a> {
     }
 
     /// Returns whether the request or its row has `hide: []`, which keeps the session's items too.
-    pub(super) fn is_hiding_nothing(&self, request: &RecommendationInput<'_>) -> bool {
-        request.query.hide.or(self.definition.hide) == Some(EventKindSet::default())
+    pub(super) fn is_hiding_nothing(&self, input: &RecommendationInput<'_>) -> bool {
+        input.query.hide.or(self.definition.hide) == Some(EventKindSet::default())
     }
 
     /// Returns whether the user's own purchases may raise items.
-    pub(super) fn ranks_by_purchases(&self, request: &RecommendationInput<'_>) -> bool {
-        let are_shown = match self.hidden_events(request) {
+    pub(super) fn ranks_by_purchases(&self, input: &RecommendationInput<'_>) -> bool {
+        let are_shown = match self.hidden_events(input) {
             HiddenEvents::All => false,
             HiddenEvents::Kinds(kinds) => !kinds.contains(EventKind::Purchase),
             HiddenEvents::LastingPurchases => true,
         };
         are_shown
-            && can_show_history(request)
+            && can_show_history(input)
             && matches!(
                 self.kind,
                 RowKind::ForYou | RowKind::Again | RowKind::Together | RowKind::Cart
@@ -162,36 +162,36 @@ impl<'a> RequestedRow<'a> {
     }
 
     /// Returns whether ignored showings lower their items.
-    pub(super) fn has_fatigue(&self, request: &RecommendationInput<'_>) -> bool {
-        let is_feed = request.decision.facts.service.is_feed();
+    pub(super) fn has_fatigue(&self, input: &RecommendationInput<'_>) -> bool {
+        let is_feed = input.decision.facts.service.is_feed();
         self.definition.fatigue.unwrap_or(is_feed && !Self::is_plain(self.kind))
             && !self.would_gaps_tell
-            && request.decision.variant.required_signals().contains(Signal::Behavior)
+            && input.decision.variant.required_signals().contains(Signal::Behavior)
     }
 
     /// Returns whether a random new item would belong in the slate.
-    pub(super) fn is_explorable(&self, request: &RecommendationInput<'_>) -> bool {
+    pub(super) fn is_explorable(&self, input: &RecommendationInput<'_>) -> bool {
         matches!(self.kind, RowKind::ForYou | RowKind::Related)
-            && request.query.candidates.is_none()
-            && request.query.words.is_none()
-            && self.can_fill(request)
+            && input.query.candidates.is_none()
+            && input.query.words.is_none()
+            && self.can_fill(input)
     }
 
     /// Returns whether the slate may have items that no data speak for. Under the name `new`, they would pass as new.
-    pub(super) fn can_fill(&self, request: &RecommendationInput<'_>) -> bool {
-        let query = request.query;
+    pub(super) fn can_fill(&self, input: &RecommendationInput<'_>) -> bool {
+        let query = input.query;
         let by_default = query.row != RowKind::New.as_str() || query.candidates.is_some();
         query.fill.or(self.definition.fill).unwrap_or(by_default)
     }
 
     /// Returns the pins that are active now. Their places count through all pages.
-    pub(super) fn list_pins(
+    pub(super) fn active_pins(
         &self,
-        request: &RecommendationInput<'_>,
+        input: &RecommendationInput<'_>,
         catalog: &CatalogView<'_>,
     ) -> Vec<PinnedItem> {
-        let query = request.query;
-        let in_view = if request.can_use_context() {
+        let query = input.query;
+        let in_view = if input.can_use_context() {
             ids_to_indices(catalog, query.item.iter().chain(&query.items))
         } else {
             Vec::new()
@@ -199,7 +199,7 @@ impl<'a> RequestedRow<'a> {
 
         let mut pins = Vec::new();
         for pin in &self.definition.pins {
-            if !is_active(&pin.schedule, request) {
+            if !is_active(&pin.schedule, input) {
                 continue;
             }
 
@@ -207,10 +207,7 @@ impl<'a> RequestedRow<'a> {
             let is_for_this_page = pin.with.is_empty()
                 || ids_to_indices(catalog, &pin.with).iter().any(|index| in_view.contains(index));
             if is_for_this_page && let Some(index) = catalog.find_index(&pin.item) {
-                pins.push(PinnedItem {
-                    index,
-                    place: pin.place.saturating_sub(request.shown.len()),
-                });
+                pins.push(PinnedItem { index, place: pin.place.saturating_sub(input.shown.len()) });
             }
         }
         pins
@@ -265,8 +262,7 @@ fn raise_texts(blend: &Blend) -> [f32; BlendPart::ALL.len()] {
     })
 }
 
-fn is_active(schedule: &RowSchedule, request: &RecommendationInput<'_>) -> bool {
-    let hour =
-        if request.can_use_context() { request.query.local_hour } else { LocalHour::UNKNOWN };
-    schedule.holds_at(request.now, hour)
+fn is_active(schedule: &RowSchedule, input: &RecommendationInput<'_>) -> bool {
+    let hour = if input.can_use_context() { input.query.local_hour } else { LocalHour::UNKNOWN };
+    schedule.holds_at(input.now, hour)
 }

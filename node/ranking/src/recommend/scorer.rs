@@ -161,21 +161,21 @@ impl BlendScorer<'_> {
     /// Adds the settings that depend on the request and its row.
     pub(super) fn for_request(
         self,
-        request: &RecommendationInput<'_>,
+        input: &RecommendationInput<'_>,
         row: &RequestedRow<'_>,
     ) -> Self {
         let evidence = self.plan.evidence;
-        let fatigue = find_fatigue(request, row, evidence.catalog);
+        let fatigue = find_fatigue(input, row, evidence.catalog);
 
         // The rows `new` and `continue` have an order of their own.
-        let weighs_sales = request.decision.variant.required_signals().contains(Signal::Aggregate)
+        let weighs_sales = input.decision.variant.required_signals().contains(Signal::Aggregate)
             && !matches!(row.kind, RowKind::New | RowKind::Continue)
-            && !is_led_by_follows(request, row.kind)
+            && !is_led_by_follows(input, row.kind)
             && evidence.sales().is_some_and(|sales| !sales.items().is_empty());
 
         Self {
-            limit: request.query.limit,
-            can_fill: row.can_fill(request),
+            limit: input.query.limit,
+            can_fill: row.can_fill(input),
             weighs_sales,
             fatigue,
             ..self
@@ -394,15 +394,15 @@ impl CandidateScorer for BlendScorer<'_> {
 
 /// Returns the user's fatigue, if the row uses it and it discounts any item.
 fn find_fatigue(
-    request: &RecommendationInput<'_>,
+    input: &RecommendationInput<'_>,
     row: &RequestedRow<'_>,
     catalog: &CatalogView<'_>,
 ) -> Option<Arc<Fatigue>> {
-    if !row.has_fatigue(request) || request.history.showings.is_empty() {
+    if !row.has_fatigue(input) || input.history.showings.is_empty() {
         return None;
     }
 
-    let history = request.resolve_history(catalog);
-    let fatigue = history.fatigue.get_or_init(|| Arc::new(Fatigue::from_history(request, catalog)));
+    let history = input.resolve_history(catalog);
+    let fatigue = history.fatigue.get_or_init(|| Arc::new(Fatigue::from_history(input, catalog)));
     if fatigue.count_items() > 0 { Some(Arc::clone(fatigue)) } else { None }
 }

@@ -43,7 +43,7 @@ struct SlateBasis {
 
 impl SlateBasis {
     /// Returns `None` if the slate depends on a person's items or words, or on chance.
-    fn from_request(request: &RecommendationInput<'_>, catalog: &CatalogView<'_>) -> Option<Self> {
+    fn from_request(input: &RecommendationInput<'_>, catalog: &CatalogView<'_>) -> Option<Self> {
         // The pattern names all fields, so that a new one can't be forgotten.
         let RecommendationInput {
             decision,
@@ -60,7 +60,7 @@ impl SlateBasis {
             objectives,
             exploration_share_max,
             rng: _,
-        } = *request;
+        } = *input;
         let is_shared = **history == UserHistory::default()
             && decision.granted_signals.contains(Signal::Aggregate)
             && query.session.is_empty()
@@ -74,7 +74,7 @@ impl SlateBasis {
             return None;
         }
 
-        let row = RequestedRow::resolve(request, catalog);
+        let row = RequestedRow::resolve(input, catalog);
         Some(Self {
             query: RecommendQuery {
                 exclude: BTreeSet::new(),
@@ -92,7 +92,7 @@ impl SlateBasis {
             age_min,
             disclosure,
             objectives,
-            pins: row.list_pins(request, catalog),
+            pins: row.active_pins(input, catalog),
             boosts: row.boosts.into_iter().cloned().collect(),
         })
     }
@@ -132,17 +132,17 @@ impl SharedSlates {
 /// Returns the shared slate for a request, and calls `rank` if it is not cached. Returns `None` if the request needs a
 /// slate of its own.
 pub(super) fn find_shared_slate(
-    request: &RecommendationInput<'_>,
+    input: &RecommendationInput<'_>,
     catalog: &CatalogView<'_>,
     rank: &dyn Fn(&RecommendationInput<'_>) -> RankingResult,
 ) -> Option<RankingResult> {
-    let basis = SlateBasis::from_request(request, catalog)?;
-    let popular = request.popular.find_scores(catalog);
-    let slate = match popular.slates.find_slate(&basis, request.now) {
+    let basis = SlateBasis::from_request(input, catalog)?;
+    let popular = input.popular.find_scores(catalog);
+    let slate = match popular.slates.find_slate(&basis, input.now) {
         Some(slate) => slate,
         None => {
-            let ranking = rank(&RecommendationInput { query: &basis.query, ..*request });
-            let ranked_at = request.now;
+            let ranking = rank(&RecommendationInput { query: &basis.query, ..*input });
+            let ranked_at = input.now;
             let expires_at = ranking.cap_at_first_expiry(catalog, ranked_at.plus_ms(SLATE_LIFE_MS));
             popular.slates.insert_slate(SharedSlate { basis, ranked_at, expires_at, ranking })
         }
@@ -150,7 +150,7 @@ pub(super) fn find_shared_slate(
 
     // The slate was ranked without `exclude`, so it serves only if the exclusions would have changed nothing.
     let ranking = &slate.ranking;
-    let excluded = ids_to_indices(catalog, &request.query.exclude);
+    let excluded = ids_to_indices(catalog, &input.query.exclude);
     let can_lose_next_page = ranking.has_more && excluded.len() >= ranking.spare_count.max(1);
     let has_excluded_item = ranking.items.iter().any(|item| excluded.contains(&item.index));
     if can_lose_next_page || has_excluded_item {

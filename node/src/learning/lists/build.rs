@@ -8,7 +8,9 @@ use bailiwick_core::policy::CountFloors;
 use bailiwick_core::ranking::{Blends, ItemLookup as _, tag_to_language_key};
 use bailiwick_learning::{DomainLists, ItemNumbering, Purchase, TimedHistory, count_test_items};
 use bailiwick_node_ranking::models::ServedLists;
-use bailiwick_node_ranking::recommend::{BlendLesson, OrderLesson, choose_order_priors};
+use bailiwick_node_ranking::recommend::{
+    BlendTrainingData, OrderTrainingData, choose_order_priors,
+};
 use bailiwick_node_users::read::{CountScope, GroupCounts, RecordReader};
 use bailiwick_node_users::training::UserHistory;
 use bailiwick_node_users::{CountRelease, ListedItem};
@@ -196,7 +198,7 @@ impl FederatedLearning {
         let customers: Vec<_> = split.earlier.iter().map(|user| user.purchases.clone()).collect();
         let lists =
             self.block_on_background(|| draft.build_trial_lists(&histories, &customers))??;
-        let lesson = OrderLesson {
+        let lesson = OrderTrainingData {
             lists: Arc::new(ServedLists { numbering, lists, ..ServedLists::default() }),
             orders: split.held_back,
             teaches_profile: are_histories_orders(&draft.users),
@@ -232,7 +234,7 @@ impl FederatedLearning {
             .collect();
         let taken: Vec<_> = draft.users.iter().map(UserHistory::drop_skips).collect();
         let taken: Vec<_> = taken.iter().map(|user| user.timed()).collect();
-        let lesson = BlendLesson {
+        let lesson = BlendTrainingData {
             timeline: &draft.release.build_timeline(&taken),
             lists: Arc::new(ServedLists { numbering, lists, ..ServedLists::default() }),
             cases: tested()

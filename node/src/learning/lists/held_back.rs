@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::rng::CounterRng;
 use bailiwick_learning::{ItemNumbering, Purchase, split_orders};
-use bailiwick_node_ranking::recommend::{HeldBackOrder, OrderLesson, PastInteraction};
+use bailiwick_node_ranking::recommend::{HeldBackOrder, OrderTrainingData, PastInteraction};
 use bailiwick_node_users::EventKind;
 use bailiwick_node_users::training::UserHistory;
 
@@ -32,7 +32,9 @@ impl OrderSplit {
             let room = CUSTOMER_ORDERS_MAX.min(HELD_BACK_MAX - held_back.len());
             held_back.extend(list_later_orders(user, cut, numbering).take(room));
         }
-        if held_back.len().min(times.partition_point(|at| *at < cut)) < OrderLesson::ORDERS_MIN {
+        if held_back.len().min(times.partition_point(|at| *at < cut))
+            < OrderTrainingData::ORDERS_MIN
+        {
             return None;
         }
         Some(Self { earlier: users.iter().map(|user| rewind_user(user, cut)).collect(), held_back })

@@ -13,7 +13,7 @@ use bailiwick_core::ranking::Blends;
 use bailiwick_core::rng::CounterRng;
 use bailiwick_learning::{Purchase, split_orders};
 use bailiwick_node_ranking::models::ServedLists;
-use bailiwick_node_ranking::recommend::{HeldBackOrder, OrderLesson, QualityTest};
+use bailiwick_node_ranking::recommend::{HeldBackOrder, OrderTrainingData, QualityTest};
 use bailiwick_node_users::read::GroupCounts;
 use bailiwick_node_users::training::UserHistory;
 use bailiwick_node_users::{CountRelease, UnlinkedOrder};
@@ -75,7 +75,8 @@ impl FederatedLearning {
         test.orders.truncate(HELD_BACK_MAX);
         let orders = std::mem::take(&mut test.orders);
         let lists = Arc::clone(&test.lists);
-        let lesson = OrderLesson { lists, orders, teaches_profile: false, floors: test.floors };
+        let lesson =
+            OrderTrainingData { lists, orders, teaches_profile: false, floors: test.floors };
         let blends = lesson.improve_blends(test.lists.blends, &self.catalog);
         test.orders = lesson.orders;
         drop(lesson.lists);

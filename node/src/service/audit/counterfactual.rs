@@ -172,7 +172,7 @@ impl RecommendService {
             history: &build_history(Some(record), &[], case.decision.granted_signals).into(),
             disclosure: HistoryDisclosure::Hidden,
             shown: &ShownItems::default(),
-            floors: self.find_floors(&case.decision),
+            floors: self.privacy_thresholds(&case.decision),
             popular: &self.popular_items(&case.decision),
             exposure: Default::default(),
             objectives: self.ranking.objectives,

@@ -82,7 +82,7 @@ impl UserService {
 
     fn complaint_to_card(&self, complaint: &v1::Complaint) -> Option<ContestedCard> {
         let item = complaint.item().parse().ok()?;
-        let catalog = self.events.item_catalog.view();
+        let catalog = self.events.catalog.view();
         Some(ContestedCard {
             complaint: complaint.id.clone(),
             item: catalog.find_sku_owner(&item).unwrap_or(&item).to_string(),
@@ -95,8 +95,7 @@ impl UserService {
 
     fn find_item_title(&self, item: &str) -> Option<String> {
         let item = item.parse().ok()?;
-        let catalog =
-            self.events.item_catalog.view_for(AttributeAccess::Public, self.context.now());
+        let catalog = self.events.catalog.view_for(AttributeAccess::Public, self.context.now());
         let row = catalog.find_index(&item)?;
         Some(catalog.metadata(row)?.title.clone()).filter(|title| !title.trim().is_empty())
     }

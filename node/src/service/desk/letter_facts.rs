@@ -51,7 +51,7 @@ impl UserService {
                 facts.transfer_citations.push(transfer.source.cite.clone());
             }
         }
-        let catalog = self.events.item_catalog.view_for(validate::AttributeAccess::Public, now);
+        let catalog = self.events.catalog.view_for(validate::AttributeAccess::Public, now);
         for item in request.items {
             let row = item.parse().ok().and_then(|id| catalog.find_index(&id));
             if let Some(metadata) = row.and_then(|row| catalog.metadata(row)) {

@@ -5,9 +5,7 @@ use std::sync::Arc;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::pinned::Pinned;
-use bailiwick_core::policy::{
-    ApplicableLaw, Decision, EventPlacement, HomeStatus, RequestFacts, decide_with,
-};
+use bailiwick_core::policy::{Decision, EventPlacement, HomeStatus, RequestFacts, decide_with};
 use bailiwick_node_cluster::replication::GroupError;
 use bailiwick_node_users::event_buffer::{BufferedBatch, DeliveryOutcome, SenderReach};
 use bailiwick_node_users::{ChoicesInForce, CommandOutcome, KnownUser};
@@ -15,7 +13,7 @@ use bailiwick_proto::failure::Failure;
 use bailiwick_proto::v1;
 use bailiwick_proto::validate::CheckedEvent;
 
-use super::{EventSender, EventService, PendingEvents, RecordError, build_response};
+use super::{EventSender, EventService, IngestContext, PendingEvents, RecordError, build_response};
 use crate::service::caller::VerifiedCaller;
 use crate::service::user::access::LocalUser;
 
@@ -28,7 +26,7 @@ impl PendingEvents {
             asked_at: self.asked_at,
             issued_by: self.issued_by,
             is_from_backend: self.sender != EventSender::Browser,
-            name: self.name,
+            name: self.encrypted_user_id,
             request_facts: self.facts,
             events: self.events,
         }
@@ -43,7 +41,7 @@ impl EventService {
             events: batch.events,
             sender: if batch.is_from_backend { EventSender::Backend } else { EventSender::Browser },
             may_be_guest: !batch.is_from_backend,
-            name: batch.name,
+            encrypted_user_id: batch.name,
             facts: batch.request_facts,
             asked_at: batch.asked_at,
             issued_by: batch.issued_by,
@@ -57,11 +55,12 @@ impl EventService {
     /// moments allow it. Here, events are dropped only if no consent at all would allow them.
     pub(super) async fn buffer_events(
         &self,
-        caller: &VerifiedCaller,
-        law: &ApplicableLaw,
+        ctx: IngestContext<'_>,
         mut pending: PendingEvents,
         facts: RequestFacts,
     ) -> Result<v1::RecordEventsResponse, Failure> {
+        let IngestContext { caller, law, .. } = ctx;
+
         // Home keeps a traveler's events too, which would otherwise have to wait at their location.
         let home_status =
             if self.is_home(law) { HomeStatus::Reachable } else { HomeStatus::Unreachable };

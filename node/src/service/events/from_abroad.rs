@@ -67,7 +67,7 @@ impl EventService {
     pub(super) fn begin_batch(&self, caller: &VerifiedCaller, user: LocalUser) -> PendingEvents {
         let LocalUser { key, shard } = user;
         PendingEvents {
-            name: None,
+            encrypted_user_id: None,
             key,
             shard,
             events: Vec::new(),

@@ -157,8 +157,8 @@ grpc_service!(
 impl ImportService {
     /// Waits for the items that were imported a moment ago. Without a leader, this replica's catalog counts.
     async fn catch_up_with_catalog(&self) {
-        let EventService { catalog, context, .. } = &*self.events;
-        if let Some(group) = &catalog.group
+        let EventService { catalog_service, context, .. } = &*self.events;
+        if let Some(group) = &catalog_service.group
             && !context.policy.leases.is_alone()
         {
             let _ = group.read_barrier(context.time_limits.write_timeout).await;
@@ -299,7 +299,7 @@ impl ImportService {
         let is_abroad = |facts: &StoredRequestFacts| {
             self.find_domain(&facts.home).as_ref() != Some(self.events.context.domain())
         };
-        let known = users.recall_known(user)?;
+        let known = users.cached_known_user(user)?;
         let lives_here = !known.has_left() && !known.facts().is_some_and(is_abroad);
         if !lives_here {
             return Ok(None);
@@ -405,7 +405,7 @@ impl ImportService {
             shard,
             events,
             facts,
-            name: None,
+            encrypted_user_id: None,
             asked_at: clock_monitor.now()?,
             sender: EventSender::Import,
             may_be_guest: false,
@@ -476,7 +476,7 @@ impl ImportService {
             shard,
             events,
             facts,
-            name,
+            encrypted_user_id: name,
             asked_at: if rows.lacks_times { BEFORE_ANY_CHOICE } else { now },
             sender: EventSender::Import,
             may_be_guest: false,

@@ -390,7 +390,7 @@ impl EventService {
             key: receiver.key,
             shard: receiver.shard.clone(),
             events: Vec::new(),
-            name: None,
+            encrypted_user_id: None,
             facts: StoredRequestFacts { location: facts.home.clone(), ..facts.clone() },
             may_be_guest: false,
             issued_by: None,

@@ -61,7 +61,7 @@ use super::grpc::RpcResult;
 use super::grpc_service::grpc_service;
 use super::log_decision::DecisionSubject;
 use super::user::access::LocalUser;
-use super::user::context::ContextUse;
+use super::user::context::{ContextUse, UserContext};
 use super::{CatalogService, RevisionTracker, ServiceContext, UserAccess, UserShard};
 use crate::shards::ForwardOutcome;
 
@@ -79,6 +79,15 @@ enum EventSender {
     Import,
 }
 
+/// The sender of a request with events, and the law that applies to them.
+#[derive(Clone, Copy)]
+struct IngestContext<'a> {
+    caller: &'a VerifiedCaller,
+    law: &'a ApplicableLaw,
+    /// The consent receipt that the app sent.
+    receipt: Option<&'a str>,
+}
+
 /// The events of one request that are not stored yet.
 #[derive(Clone)]
 struct PendingEvents {
@@ -89,13 +98,13 @@ struct PendingEvents {
     /// True for a guest's token. Also true for a browser's buffered events, because the buffer doesn't keep the token.
     may_be_guest: bool,
     /// The user's encrypted id, if retractions must be sent on to other domains.
-    name: Option<Sealed>,
+    encrypted_user_id: Option<Sealed>,
     facts: StoredRequestFacts,
     /// The time when the router received the events.
     asked_at: UnixMillis,
-    /// The time by which their token was issued, if it says so.
+    /// The latest time at which the sender's token can have been issued, if that is known.
     issued_by: Option<UnixMillis>,
-    /// Whether they have waited in the buffer.
+    /// Whether the events come from the buffer, and not directly from a request.
     is_buffered: bool,
     /// The time before which an event is too old to be linked. Only an import has one.
     linked_from: Option<UnixMillis>,
@@ -108,14 +117,15 @@ impl PendingEvents {
         LocalUser { key: self.key, shard: self.shard.clone() }
     }
 
-    /// Describes an event of this request that happened at `at`, so that `KnownUser::judge` can decide about it.
+    /// Returns the time and origin of an event that happened at `at`. `KnownUser::judge` compares
+    /// them with the user's privacy choices and erasures.
     fn to_datum(&self, at: UnixMillis) -> Datum {
         let Self { asked_at, issued_by, is_buffered, .. } = *self;
         Datum { at, source: DatumSource::Request { asked_at, issued_by, is_buffered } }
     }
 
-    /// Returns whether the user's shard deduplicates the lines of an order itself.
-    fn has_order_lines(&self) -> bool {
+    /// Returns whether the shard's log version is new enough to deduplicate the lines of an order.
+    fn supports_order_dedup(&self) -> bool {
         self.shard.group.require_log_version(LogVersion::ORDER_CLAIMS).is_ok()
     }
 
@@ -138,7 +148,8 @@ impl PendingEvents {
 pub(super) enum WritePath {
     /// The user's Raft group.
     Group,
-    /// The group, for an entry of a batch. This replica has caught up with the leader since the batch arrived.
+    /// The user's Raft group, for an entry of a batch. This replica has caught up with the leader
+    /// since the batch arrived.
     Batch,
     /// The buffer, because forwarding had an unknown outcome and a replica may have stored the events. The group drops
     /// such duplicates when the buffer delivers them.
@@ -165,18 +176,18 @@ pub struct EventService {
     pub(crate) context: Arc<ServiceContext>,
     pub(crate) users: Arc<UserAccess>,
     pub(crate) revisions: Arc<RevisionTracker>,
-    /// Events whose group lacks a quorum.
+    /// The buffer for events whose Raft group lacks a quorum.
     pub(crate) buffer: Arc<EventBuffer>,
     pub(crate) unsent_counts: super::UnsentCounts,
-    /// The released counts that steer A/B tests and rankings.
+    /// The traffic splits of A/B tests and the exposure counts that rankings use.
     pub(crate) steering: super::report::Steering,
     pub(crate) offload: BlockingExecutor,
     /// The clock for the timestamps of events and buffered batches.
     pub(crate) clock_monitor: ClockMonitor,
-    /// The items that may have counters.
-    pub(crate) item_catalog: Arc<ItemCatalog>,
-    /// The catalog's service, whose Raft group tells whether `item_catalog` is up to date.
-    pub(crate) catalog: Arc<CatalogService>,
+    /// The catalog. Only events about its items are counted.
+    pub(crate) catalog: Arc<ItemCatalog>,
+    /// The catalog's service, whose Raft group tells whether `catalog` is up to date.
+    pub(crate) catalog_service: Arc<CatalogService>,
 }
 
 grpc_service!(
@@ -186,14 +197,17 @@ grpc_service!(
             &self,
             request: Request<v1::RecordEventsRequest>,
         ) -> RpcResult<v1::RecordEventsResponse> {
-            let claimed = read_caller(request.metadata())?;
+            let claimed_caller = read_caller(request.metadata())?;
             let (_, connection, request) = request.into_parts();
-            let caller =
-                self.context.admit_caller(v1::RecordEventsRequest::METHOD, claimed.clone())?;
+            let caller = self
+                .context
+                .admit_caller(v1::RecordEventsRequest::METHOD, claimed_caller.clone())?;
 
             let timeout = self.context.time_limits.events_timeout;
-            let answer = match self.users.forward_call(&caller, claimed, &request, timeout).await {
-                ForwardOutcome::Answered(answer) => answer,
+            let forwarded =
+                self.users.forward_call(&caller, claimed_caller, &request, timeout).await;
+            let response = match forwarded {
+                ForwardOutcome::Answered(response) => response,
                 ForwardOutcome::Declined => {
                     self.record_for(&caller, request, WritePath::Group).await?
                 }
@@ -201,16 +215,16 @@ grpc_service!(
                     self.record_for(&caller, request, WritePath::Buffer).await?
                 }
             };
-            Ok(self.users.attach_hint(&caller, &connection, answer))
+            Ok(self.users.attach_hint(&caller, &connection, response))
         }
 
         async fn record_batch(
             &self,
             request: Request<v1::RecordEventsBatchRequest>,
         ) -> RpcResult<v1::RecordEventsBatchResponse> {
-            let claimed = read_caller(request.metadata())?;
+            let claimed_caller = read_caller(request.metadata())?;
             let (backend, batch) = self.context.accept(request)?;
-            Ok(Response::new(self.answer_batch(&backend, Some(&claimed), batch).await?))
+            Ok(Response::new(self.answer_batch(&backend, Some(&claimed_caller), batch).await?))
         }
 
         async fn record_feedback(
@@ -254,8 +268,13 @@ impl EventService {
         let is_late = response.revision.is_none() && started_at.elapsed() >= limits.events_timeout;
         if response.accepted > 0 && !is_late {
             let counting = self.count_reactions(caller, &request.events, &response.errors);
-            if !matches!(timeout(limits.read_timeout, counting).await, Ok(Ok(_))) {
-                tracing::debug!("the report may miss some reactions");
+            match timeout(limits.read_timeout, counting).await {
+                Ok(Ok(_)) => {}
+                // Only the kind is logged, so that nothing from the user's events can enter the log.
+                Ok(Err(failure)) => {
+                    tracing::debug!(kind = failure.kind.as_str(), "failed to count reactions");
+                }
+                Err(_elapsed) => tracing::debug!("timed out counting reactions"),
             }
         }
         Ok(response)
@@ -290,14 +309,13 @@ impl EventService {
             pending.timeout = self.context.time_limits.write_timeout;
         }
 
-        let receipt = batch.receipt.as_deref();
-        let usage = ContextUse::Events(&local_user);
-        let user = self.users.load_user_context(caller, usage, receipt, &law).await?;
+        let ctx = IngestContext { caller, law: &law, receipt: batch.receipt.as_deref() };
+        let user = self.load_user(ctx, &local_user).await?;
         let mut facts = user.request_facts(caller, self.context.anonymous_service);
         let is_home_unreachable = user.home_status == HomeStatus::Unreachable;
-        let is_for_buffer = matches!(path, WritePath::Buffer | WritePath::BehindBuffered);
-        if (is_for_buffer || is_home_unreachable) && self.is_home(&law) {
-            return self.buffer_events(caller, &law, pending, facts).await;
+        let must_buffer = matches!(path, WritePath::Buffer | WritePath::BehindBuffered);
+        if (must_buffer || is_home_unreachable) && self.is_home(&law) {
+            return self.buffer_events(ctx, pending, facts).await;
         }
 
         self.follow_renamed_targets(&mut pending)?;
@@ -318,13 +336,13 @@ impl EventService {
         }
 
         let mut decision = decide_with(&law, &facts);
-        let links_all = pending.events.iter().all(|event| self.is_linked(&decision, event));
+        let all_linked = pending.events.iter().all(|event| self.is_linked(&decision, event));
         // This replica may not know yet that the user has just consented, so ask the leader before dropping anything.
         let is_caught_up = path == WritePath::Batch && pending.shard.group.replica().is_some();
-        if !links_all
+        if !all_linked
             && !is_caught_up
             && self.is_home(&law)
-            && let Some(latest) = self.refreshed_facts(caller, receipt, &law, &pending).await
+            && let Some(latest) = self.refreshed_facts(ctx, &pending).await
         {
             facts = self.add_stored_facts(&pending, latest)?;
             decision = decide_with(&law, &facts);
@@ -338,10 +356,10 @@ impl EventService {
         };
         self.users.log_user_decision(subject, &facts, &decision)?;
 
-        match self.store_events(caller, &law, &pending, &decision).await {
+        match self.store_events(ctx, &pending, &decision).await {
             Ok(response) => Ok(response),
             Err(RecordError::Failed(failure)) => Err(failure),
-            Err(RecordError::NoQuorum) => self.buffer_events(caller, &law, pending, facts).await,
+            Err(RecordError::NoQuorum) => self.buffer_events(ctx, pending, facts).await,
         }
     }
 
@@ -394,9 +412,10 @@ impl EventService {
     ) -> Result<PendingEvents, Failure> {
         let now = self.clock_monitor.now()?;
 
-        let needs_name = events.iter().any(|event| retractions::is_retraction(event.kind))
+        let needs_user_id = events.iter().any(|event| retractions::is_retraction(event.kind))
             && self.users.find_other_domain(caller.home()).is_none();
-        let name = if needs_name { Some(self.users.seal_caller(caller)?) } else { None };
+        let encrypted_user_id =
+            if needs_user_id { Some(self.users.seal_caller(caller)?) } else { None };
         let sender = if caller.server_key.is_some() || injected_bug!(BrowserIsShop) {
             EventSender::Backend
         } else {
@@ -409,7 +428,7 @@ impl EventService {
             events: events.into_iter().map(|event| self.to_user_event(event, now)).collect(),
             sender,
             may_be_guest: caller.is_guest(),
-            name,
+            encrypted_user_id,
             facts: caller.facts(self.context.anonymous_service),
             asked_at: caller.asked_at,
             issued_by: caller.issued_by(),
@@ -426,7 +445,7 @@ impl EventService {
         pending: &PendingEvents,
         mut facts: RequestFacts,
     ) -> Result<RequestFacts, Failure> {
-        let known = self.users.recall_known(&pending.user())?;
+        let known = self.users.cached_known_user(&pending.user())?;
         let merged = known.merge(UserClaim::Token(&pending.facts))?;
         let effective = merged.facts().unwrap_or(&pending.facts);
 
@@ -445,29 +464,31 @@ impl EventService {
         Ok(facts)
     }
 
+    async fn load_user(
+        &self,
+        ctx: IngestContext<'_>,
+        user: &LocalUser,
+    ) -> Result<UserContext, Failure> {
+        let usage = ContextUse::Events(user);
+        self.users.load_user_context(ctx.caller, usage, ctx.receipt, ctx.law).await
+    }
+
     /// Reads the user's privacy choices again after catching up with the leader. Returns `None` if that fails.
     async fn refreshed_facts(
         &self,
-        caller: &VerifiedCaller,
-        receipt: Option<&str>,
-        law: &ApplicableLaw,
+        ctx: IngestContext<'_>,
         pending: &PendingEvents,
     ) -> Option<RequestFacts> {
         pending.shard.group.read_barrier(self.context.time_limits.read_timeout).await.ok()?;
 
-        let usage = ContextUse::Events(&pending.user());
-        let user = self.users.load_user_context(caller, usage, receipt, law).await.ok()?;
-        match user.home_status {
-            HomeStatus::Reachable => {
-                Some(user.request_facts(caller, self.context.anonymous_service))
-            }
-            HomeStatus::Unreachable => None,
-        }
+        let user = self.load_user(ctx, &pending.user()).await.ok()?;
+        (user.home_status == HomeStatus::Reachable)
+            .then(|| user.request_facts(ctx.caller, self.context.anonymous_service))
     }
 
     /// Converts a validated event. An event about a SKU becomes one about the SKU's item.
     fn to_user_event(&self, mut event: CheckedEvent, now: UnixMillis) -> UserEvent {
-        if let Some(item) = self.item_catalog.view().find_sku_owner(&event.item) {
+        if let Some(item) = self.catalog.view().find_sku_owner(&event.item) {
             event.item = item.clone();
         }
         new_event(event, now)
@@ -479,8 +500,7 @@ impl EventService {
 
     async fn store_events(
         &self,
-        caller: &VerifiedCaller,
-        law: &ApplicableLaw,
+        ctx: IngestContext<'_>,
         pending: &PendingEvents,
         decision: &Decision,
     ) -> Result<v1::RecordEventsResponse, RecordError> {
@@ -489,11 +509,11 @@ impl EventService {
         match &placement {
             EventPlacement::None | EventPlacement::Aggregate => {}
             EventPlacement::Linked(domain) if domain == self.context.domain() => {
-                if !self.is_home(law) {
-                    is_guest_slice = self.notify_home(caller, law).await?.is_merged_guest;
+                if !self.is_home(ctx.law) {
+                    is_guest_slice = self.notify_home(ctx).await?.is_merged_guest;
                 }
                 if injected_bug!(TellAbroad) {
-                    self.catalog.tell_abroad(&pending.key).await?;
+                    self.catalog_service.tell_abroad(&pending.key).await?;
                 }
             }
             EventPlacement::Linked(domain) if !self.context.policy.has_domain(domain) => {
@@ -511,9 +531,10 @@ impl EventService {
         if is_guest_slice
             && let Err(failure) = Box::pin(self.users.mark_guest_slice(&pending.user())).await
         {
-            tracing::debug!(%failure, "a guest's slice counts until its next event");
+            // The guest's next event tries again.
+            tracing::debug!(%failure, "failed to mark visitor slice of merged guest");
         }
-        self.send_instructions_home(caller, pending, decision, &mut stored).await;
+        self.send_instructions_home(ctx.caller, pending, decision, &mut stored).await;
 
         let (outcome, log_index) = stored.total();
         let revision = if log_index > 0 {
@@ -537,11 +558,8 @@ impl EventService {
 
     /// Tells the user's home about a visitor's slice before the slice is created, so that an export or erasure at home
     /// always covers it.
-    async fn notify_home(
-        &self,
-        caller: &VerifiedCaller,
-        law: &ApplicableLaw,
-    ) -> Result<SliceNoticeAnswer, Failure> {
+    async fn notify_home(&self, ctx: IngestContext<'_>) -> Result<SliceNoticeAnswer, Failure> {
+        let IngestContext { caller, law, .. } = ctx;
         let home = law.home.domain.as_ref().ok_or_else(home_not_notified)?;
         let token = caller.token.as_deref().ok_or_else(home_not_notified)?;
 

@@ -84,7 +84,7 @@ pub(super) fn hash_lines(events: &[UserEvent]) -> BTreeMap<&EventId, u64> {
 impl EventService {
     /// Returns the marks for the events of several users. An item that the catalog lacks is not counted, so it has none.
     pub(super) fn name_marks(&self, users: &[Vec<&UserEvent>]) -> Vec<OrderLines> {
-        let catalog = self.item_catalog.view();
+        let catalog = self.catalog.view();
         let mut counter = LineCounter::default();
         let mut all = Vec::new();
         for events in users {
@@ -204,7 +204,7 @@ impl EventService {
         decision: &Decision,
     ) -> Result<StoredEvents, RecordError> {
         // Before log version 14, only the marks keep an import from storing a page's order again.
-        let is_claim = pending.sender == EventSender::Browser && pending.has_order_lines();
+        let is_claim = pending.sender == EventSender::Browser && pending.supports_order_dedup();
         let lines = if is_claim {
             None
         } else {

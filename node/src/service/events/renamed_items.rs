@@ -16,7 +16,7 @@ impl EventService {
     ) -> Result<(), Failure> {
         let mut unplaced = Vec::new();
         for event in events.into_iter().filter(|event| event.order.is_some()) {
-            let ids = self.item_catalog.view().former_ids().list_all_ids(&event.item);
+            let ids = self.catalog.view().former_ids().list_all_ids(&event.item);
             if !ids.is_empty() {
                 unplaced.push((event, ids.into_iter()));
             }
@@ -51,7 +51,7 @@ impl EventService {
         pending: &mut PendingEvents,
     ) -> Result<(), Failure> {
         if pending.events.iter().any(|event| is_retraction(event.kind))
-            && !self.item_catalog.view().former_ids().is_empty()
+            && !self.catalog.view().former_ids().is_empty()
         {
             let record = self.users.read_record(&pending.user())?;
             self.point_at_stored_ids(&mut pending.events, &record);
@@ -61,7 +61,7 @@ impl EventService {
 
     /// Does the same with a record that has been read.
     pub(super) fn point_at_stored_ids(&self, events: &mut [UserEvent], record: &UserRecord) {
-        let catalog = self.item_catalog.view();
+        let catalog = self.catalog.view();
         for event in events.iter_mut().filter(|event| is_retraction(event.kind)) {
             let mut ids = catalog.former_ids().list_all_ids(&event.item).into_iter();
             let stored = if event.meant_kind().is_instruction() {

@@ -42,7 +42,11 @@ impl EventService {
         let user = pending.user();
         let asked_at = pending.asked_at;
         let guests = self.users.list_other_ids(&user).await.map_err(|_| RecordError::NoQuorum)?;
-        let own = pending.name.clone().map(|name| NoticeSource { user: &user, name, asked_at });
+        let own = pending.encrypted_user_id.clone().map(|name| NoticeSource {
+            user: &user,
+            name,
+            asked_at,
+        });
         let mut sources: Vec<_> = own.into_iter().collect();
         for guest in &guests {
             // The outcome would tell the account of items that it may not see.

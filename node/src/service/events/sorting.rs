@@ -46,8 +46,8 @@ impl EventService {
         let has_marks = lines.values().any(|line| line.state() != LineState::New);
         let known = has_marks.then(|| self.users.read_known(&pending.user())).transpose()?;
         let mut sorted = SortedEvents::default();
-        let has_order_lines = pending.has_order_lines();
-        let hashes = hash_lines(if has_order_lines { &pending.events } else { &[] });
+        let supports_order_dedup = pending.supports_order_dedup();
+        let hashes = hash_lines(if supports_order_dedup { &pending.events } else { &[] });
         for mut event in pending.events.iter().cloned() {
             event.order_line = event.order_line.or(hashes.get(&event.id).copied());
             let fate = known.as_ref().map(|known| known.judge(pending.to_datum(event.at)).fate);
@@ -84,7 +84,7 @@ impl EventService {
                 EventPlacement::Aggregate if !is_stated => {
                     (&mut sorted.unconfirmed, LineState::Counted)
                 }
-                EventPlacement::Aggregate if is_claimed && has_order_lines => {
+                EventPlacement::Aggregate if is_claimed && supports_order_dedup => {
                     (&mut sorted.confirmed, LineState::Counted)
                 }
                 EventPlacement::Aggregate => (&mut sorted.counted, LineState::Counted),
@@ -129,7 +129,7 @@ impl EventService {
 
     /// Adds the item's sensitivity. A purchase also gets the item's kind, and the day of its list, whose revenue gets it.
     fn describe_event(&self, event: &mut UserEvent) {
-        let catalog = self.item_catalog.view();
+        let catalog = self.catalog.view();
         let Some(row) = catalog.find_index(&event.item) else { return };
         event.is_sensitive = catalog.is_sensitive(row);
         if event.kind != EventKind::Purchase {

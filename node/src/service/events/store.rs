@@ -87,7 +87,7 @@ impl EventService {
         item: &ItemId,
         kind: EventKind,
     ) -> EventPlacement {
-        let catalog = self.item_catalog.view();
+        let catalog = self.catalog.view();
         let sensitive = catalog
             .find_index(item)
             .filter(|row| catalog.is_sensitive(*row))
@@ -237,7 +237,7 @@ impl EventService {
             purchases.filter(|it| it.sale.as_ref().is_some_and(|it| it.booked_day.is_some()));
         let booked: Vec<_> = booked.map(UserEvent::to_record).collect();
         if let Err(failure) = self.book_revenue(pending, &booked, &stored.linked.0.refunds).await {
-            tracing::warn!(%failure, "the report may miss some revenue");
+            tracing::warn!(%failure, "failed to count revenue");
         }
     }
 
@@ -262,9 +262,9 @@ impl EventService {
         counting: CountingPolicy,
     ) -> Vec<(CountingPolicy, Vec<UserEvent>)> {
         let is_confirmed =
-            self.catalog.group.as_ref().is_some_and(|group| group.staleness().is_some())
+            self.catalog_service.group.as_ref().is_some_and(|group| group.staleness().is_some())
                 || self.context.policy.leases.is_alone();
-        let catalog = self.item_catalog.view();
+        let catalog = self.catalog.view();
         counting.divide_events(events, |item| !is_confirmed || catalog.find_index(item).is_some())
     }
 

@@ -244,7 +244,7 @@ impl EventService {
 
     /// Returns the item that a list has shown for an id or a SKU, and whether it is sensitive.
     pub(super) fn find_listed_item(&self, id: &str) -> Option<(ItemId, bool)> {
-        let catalog = self.item_catalog.view();
+        let catalog = self.catalog.view();
         let id = ItemId::new(id).ok()?;
         let item = catalog.find_sku_owner(&id).unwrap_or(&id);
         Some((item.clone(), catalog.is_sensitive(catalog.find_index(item)?)))

@@ -57,7 +57,7 @@ impl UserService {
         if new_id.is_some() {
             require_key(token, "new_id")?;
             // The catalog's group spans all domains. One of release 0.6 would take the new id for the former one.
-            if let Some(group) = &self.events.catalog.group {
+            if let Some(group) = &self.events.catalog_service.group {
                 group.require_log_version(LogVersion::CHECKED_MOVES)?;
             }
         }

@@ -58,7 +58,7 @@ impl UserMove<'_> {
             return Ok(());
         }
         if CountingPolicy::from_decision(terms.receiver) == CountingPolicy::Counted {
-            let catalog = self.service.events.item_catalog.view();
+            let catalog = self.service.events.catalog.view();
             let listed = items.iter().filter(|item| catalog.find_index(item).is_some());
             profile.counted_items = listed.map(ItemId::to_string).collect();
         }

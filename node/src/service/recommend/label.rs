@@ -2,9 +2,7 @@
 //! user is asked a survey question.
 
 use bailiwick_core::ids::DomainId;
-use bailiwick_core::policy::{
-    AgeBand, ApplicableLaw, ClosedEnum as _, Decision, Ratio, Signal, SignalSet,
-};
+use bailiwick_core::policy::{AgeBand, ClosedEnum as _, Ratio, Signal, SignalSet};
 use bailiwick_core::report::{BUCKETS, TestGoal, TrafficShare, TrafficSplit};
 use bailiwick_core::rng::{CounterRng, hash_text};
 use bailiwick_core::time::DAY_MS;
@@ -13,16 +11,14 @@ use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::ListLabel;
 use bailiwick_proto::validate::RecommendQuery;
 
-use super::RecommendService;
-use crate::service::caller::VerifiedCaller;
+use super::{RecommendContext, RecommendService};
 use crate::service::report::name_counted_place;
-use crate::service::user::context::UserContext;
 
 /// The bytes of a row's name that the report keeps. With more, a `log_id` would be too long for an event.
 const ROW_BYTES_MAX: usize = 96;
 
 /// What is known about a result before it is ranked.
-pub(in crate::service) struct LabeledList {
+pub(in crate::service) struct LabeledResult {
     pub(in crate::service) label: ListLabel,
     /// The random part of the `log_id`.
     pub(in crate::service) nonce: [u8; 8],
@@ -32,9 +28,9 @@ pub(in crate::service) struct LabeledList {
     pub(in crate::service) newest_id: Option<UserKey>,
 }
 
-impl LabeledList {
+impl LabeledResult {
     /// Returns the name of the arm, if the result is part of an A/B test.
-    pub(super) fn name_arm(&self) -> Option<String> {
+    pub(super) fn arm_name(&self) -> Option<String> {
         if self.label.experiment == 0 {
             return None;
         }
@@ -76,15 +72,13 @@ pub(in crate::service) fn shorten_row_name(row: &str) -> &str {
 impl RecommendService {
     /// Labels a result. Outside the user's home domain, the result is neither counted nor part of an A/B test, but its
     /// clicks still count at home.
-    pub(super) async fn label_list(
+    pub(super) async fn label_result(
         &self,
-        caller: &VerifiedCaller,
-        user: &UserContext,
+        ctx: RecommendContext<'_>,
         query: &RecommendQuery,
-        law: &ApplicableLaw,
-        decision: &Decision,
-        age_band: AgeBand,
-    ) -> Result<LabeledList, Failure> {
+    ) -> Result<LabeledResult, Failure> {
+        let RecommendContext { caller, user, law, facts, decision } = ctx;
+
         let mut random = [[0; 8]; 2];
         self.context.entropy.fill(random.as_flattened_mut())?;
         let [nonce, seed] = random;
@@ -105,8 +99,8 @@ impl RecommendService {
                 || decision.epsilon_max().is_some(),
             ..ListLabel::default()
         };
-        let newest_id = match &user.person {
-            Some(person) => self.context.open_local(&person.record)?.known.newest_id(),
+        let newest_id = match &user.cached_user {
+            Some(cached_user) => self.context.open_local(&cached_user.record)?.known.newest_id(),
             None => None,
         };
 
@@ -114,7 +108,7 @@ impl RecommendService {
         let here = self.context.domain();
         let is_abroad = identity.is_some() && decision.home_domain.as_ref() != Some(here);
         if label.is_uncounted || is_abroad {
-            return Ok(LabeledList { label, nonce, person: None, newest_id });
+            return Ok(LabeledResult { label, nonce, person: None, newest_id });
         }
 
         // A known user always gets the same draws. They come from a keyed hash that only the home domain can compute.
@@ -126,7 +120,7 @@ impl RecommendService {
             None => request_rng,
         };
 
-        let RowTrials { ask_share, test } = self.find_row_trials(&query.row);
+        let RowTrials { ask_share, test } = self.row_trials(&query.row);
         if let Some(share) = ask_share
             && request_rng.bernoulli(1, share.get().into())
         {
@@ -145,14 +139,19 @@ impl RecommendService {
             } else {
                 user_rng
             };
-            self.assign_arm(&mut label, test, arm_rng.derive_stream(test.id.into()), age_band);
+            self.assign_arm(
+                &mut label,
+                test,
+                arm_rng.derive_stream(test.id.into()),
+                facts.age_band,
+            );
         }
 
         let person = newest_id.map_or(user_rng, key_to_rng).draw_u64(0) as u32;
-        Ok(LabeledList { label, nonce, person: Some(person), newest_id })
+        Ok(LabeledResult { label, nonce, person: Some(person), newest_id })
     }
 
-    fn find_row_trials(&self, row_name: &str) -> RowTrials {
+    fn row_trials(&self, row_name: &str) -> RowTrials {
         let catalog = self.catalog.view();
         let Some(row) = catalog.named_rows().get(row_name) else { return RowTrials::default() };
 

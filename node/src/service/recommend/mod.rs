@@ -24,10 +24,10 @@ use bailiwick_languages::{Language, TextCatalog};
 use bailiwick_node_cluster::control::ControlState;
 use bailiwick_node_ranking::catalog::{CatalogView, ItemCatalog};
 use bailiwick_node_ranking::recommend::{
-    HistoryDisclosure, KeptHistory, PopularItems, PopularityCache, RecommendationInput,
-    ReleasedExposure, ShownItems, check_against_catalog, explored_to_proto, find_exploration,
-    find_objectives, find_row_kind, has_shop_choice, items_to_proto, list_notices, main_parameters,
-    recommend_items, unmet_constraints_to_proto,
+    CachedHistory, HistoryDisclosure, PopularItems, PopularityCache, RecommendationInput,
+    ReleasedExposure, ShownItems, build_notices, check_against_catalog, explored_to_proto,
+    has_shop_choice, items_to_proto, main_parameters, recommend_items, row_exploration, row_kind,
+    row_objectives, unmet_constraints_to_proto,
 };
 use bailiwick_node_users::release_popular_items;
 use bailiwick_proto::caller::read_caller;
@@ -41,12 +41,12 @@ use prost::Message as _;
 use tokio::time::Instant;
 use tonic::{Request, Response};
 
-use self::label::LabeledList;
+use self::label::LabeledResult;
 use super::caller::VerifiedCaller;
 use super::degraded::Degradation;
 use super::grpc::{MESSAGE_BYTES_MAX, RpcResult};
 use super::report::exposure::ListExposure;
-use super::report::{ListMeter, MeasuredList};
+use super::report::{MeasuredResult, ResultMeter};
 use super::stage_meter::RequestStage;
 use super::user::context::{ContextUse, UserContext, build_history};
 use super::user_controls::time_to_rfc3339;
@@ -59,7 +59,8 @@ use crate::shards::{ForwardOutcome, OpenUser};
 /// The time for which an app may cache a feed. A new policy is applied a day before it takes effect, so no cached feed
 /// outlives the old one.
 const FEED_LIFE_MS: i64 = DAY_MS;
-/// The same for recommendations with another purpose, whose policy depends on the hour.
+/// The time for which an app may cache recommendations that are not a feed. It is short, because
+/// their policy depends on the hour.
 const MESSAGE_LIFE_MS: i64 = 10 * 60 * 1000;
 /// The most bytes of recommendations in one gRPC message. The rest is reserved for the last decision, and for the
 /// errors of a batch.
@@ -67,7 +68,7 @@ const RESPONSE_BYTES_MAX: usize = MESSAGE_BYTES_MAX - (1 << 20);
 /// The sections of the texts that a response can contain.
 const TEXT_SECTIONS: [&str; 3] = ["by_shop.", "parameter.", "reason."];
 
-/// The place where the stored profile was read.
+/// Where the stored profile was read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ProfileSource {
     Home,
@@ -90,18 +91,31 @@ struct RankedResponse {
     response: v1::RecommendResponse,
     unmet_minimums: Vec<v1::FloorUnmet>,
     explored: Vec<ExploredItem>,
-    measured: Option<MeasuredList>,
+    measured: Option<MeasuredResult>,
     exposure: ListExposure,
 }
 
-/// The user for whom items are ranked.
+/// The sender of a request, and what the policy has decided for them.
 #[derive(Clone, Copy)]
-struct RankedUser<'a> {
-    caller: &'a VerifiedCaller,
-    context: &'a UserContext,
-    record: Option<&'a Arc<OpenUser>>,
+pub(super) struct RecommendContext<'a> {
+    pub(super) caller: &'a VerifiedCaller,
+    pub(super) user: &'a UserContext,
+    pub(super) law: &'a ApplicableLaw,
+    pub(super) facts: &'a RequestFacts,
+    pub(super) decision: &'a Decision,
+}
+
+/// The arguments of [`RecommendService::rank_items`].
+struct RankingArgs<'a> {
+    query: &'a RecommendQuery,
+    /// The user's decrypted records, if the decision allows reading them.
+    cached_user: Option<&'a Arc<OpenUser>>,
     /// The label for the report. It has the user's arm of an A/B test.
     label: &'a ListLabel,
+    /// The items of earlier pages.
+    shown: ShownItems,
+    /// The random numbers for exploration. `None` turns exploration off.
+    rng: Option<CounterRng>,
 }
 
 /// Recommends items.
@@ -111,11 +125,11 @@ pub struct RecommendService {
     pub(crate) revisions: Arc<RevisionTracker>,
     pub(crate) control: Arc<ControlState>,
     pub(crate) catalog: Arc<ItemCatalog>,
-    pub(crate) items: Arc<CatalogService>,
-    /// Counts the results for the report.
+    pub(crate) catalog_service: Arc<CatalogService>,
+    /// The event service, which also counts served results for the report.
     pub(crate) events: Arc<EventService>,
-    pub(crate) list_meter: ListMeter,
-    /// The counts that this domain releases.
+    pub(crate) result_meter: ResultMeter,
+    /// The popular items of this domain that pass the privacy threshold.
     pub(crate) popularity_cache: PopularityCache,
     /// The objectives besides relevance, and the settings of exploration.
     pub(crate) ranking: RankingConfig,
@@ -128,15 +142,15 @@ grpc_service!(
             &self,
             request: Request<v1::RecommendRequest>,
         ) -> RpcResult<v1::RecommendResponse> {
-            let stated_caller = read_caller(request.metadata())?;
+            let claimed_caller = read_caller(request.metadata())?;
             let (_, connection, request) = request.into_parts();
             let caller = self.context.stage_meter.run_stage(RequestStage::Token, || {
-                self.context.admit_caller(v1::RecommendRequest::METHOD, stated_caller.clone())
+                self.context.admit_caller(v1::RecommendRequest::METHOD, claimed_caller.clone())
             })?;
 
             let timeout = self.context.time_limits.read_timeout;
             let forwarded =
-                self.users.forward_call(&caller, stated_caller, &request, timeout).await;
+                self.users.forward_call(&caller, claimed_caller, &request, timeout).await;
             let response = match forwarded {
                 ForwardOutcome::Answered(response) => response,
                 _ => self.recommend_for(&caller, request).await?,
@@ -169,25 +183,20 @@ impl RecommendService {
         }
 
         // Exploration derives its random seed from the request, which validation consumes.
-        let exploration_request = if self.events.is_exploration_enabled(&self.ranking) {
-            Some(request.clone())
-        } else {
-            None
-        };
+        let exploration_request =
+            self.events.is_exploration_enabled(&self.ranking).then(|| request.clone());
         let mut query = validate::validate_recommend_request(request)?;
         query.attribute_access = caller.attribute_access();
         self.wait_for_revision(&query).await?;
         self.check_query(caller, &query).await?;
-        let shown = self.context.keys.cluster.open_with(TOKEN_GRACE_MS, |keys| {
-            keys.pages.open_token(query.page.as_deref(), caller.user_identity())
-        })?;
+        let shown = self.open_page_token(caller, &query)?;
 
         // The user is loaded before the leases are applied, so that their blocks still count while their home is treated
         // as STRICT for lack of a lease.
         let resolved_law = self.context.resolve_law(caller.home(), &caller.location);
         let receipt = query.receipt.as_deref();
         let load_user =
-            self.users.load_user_context(caller, ContextUse::List, receipt, &resolved_law);
+            self.users.load_user_context(caller, ContextUse::Recommend, receipt, &resolved_law);
         let user = meter.await_stage(RequestStage::User, load_user).await?;
 
         let law = self.context.policy.apply_leases(&resolved_law, caller.home(), &caller.location);
@@ -198,35 +207,42 @@ impl RecommendService {
             ..user.request_facts(caller, self.context.anonymous_service)
         };
         let decision = user.annotate(decide_with(&law, &facts));
+        let ctx =
+            RecommendContext { caller, user: &user, law: &law, facts: &facts, decision: &decision };
 
-        let mut list =
-            self.label_list(caller, &user, &query, &law, &decision, facts.age_band).await?;
-        query.is_control = list.label.is_control;
+        let mut labeled = self.label_result(ctx, &query).await?;
+        query.is_control = labeled.label.is_control;
 
-        let (record, profile_source) = self.read_profile(caller, &user, &decision, &law).await?;
+        let (cached_user, profile_source) = self.read_profile(ctx).await?;
         let rng = exploration_request
-            .and_then(|request| self.exploration_rng(caller, &decision, request, list.nonce));
-        let ranked_user =
-            RankedUser { caller, context: &user, record: record.as_ref(), label: &list.label };
+            .and_then(|request| self.exploration_rng(ctx, request, labeled.nonce));
+        let args = RankingArgs {
+            query: &query,
+            cached_user: cached_user.as_ref(),
+            label: &labeled.label,
+            shown,
+            rng,
+        };
         let RankedResponse { mut response, unmet_minimums, explored, measured, exposure } =
-            self.rank_items(ranked_user, &query, shown, &decision, rng)?;
+            self.rank_items(ctx, args)?;
         check_response_size(&response)?;
 
-        if self.has_missed_home(caller, &user, &decision, &law, profile_source) {
+        if self.is_degraded(ctx, profile_source) {
             self.context.degraded_answers.count_answer(Degradation::ListWithoutHome);
             response.notices.push(home_unreachable_notice());
         }
 
         // The app sends the user's reply to a survey question to `home_edge`, but only this domain could count it.
-        let home = self.find_event_domain(caller, &resolved_law);
-        if response.items.is_empty() || home.is_some_and(|home| home != self.context.domain()) {
-            list.label.asking_domain = None;
+        let event_domain = self.event_domain(caller, &resolved_law);
+        let is_elsewhere = event_domain.is_some_and(|domain| domain != self.context.domain());
+        if response.items.is_empty() || is_elsewhere {
+            labeled.label.asking_domain = None;
         }
-        response.ask = list.label.asking_domain.map(|_| true);
+        response.ask = labeled.label.asking_domain.map(|_| true);
 
-        let label = complete_label(&list, &response, &exposure);
+        let label = complete_label(&labeled, &response, &exposure);
         let (log_id, log_id_text) = meter.run_stage(RequestStage::Log, || {
-            self.users.log_list(caller, &user, &facts, &decision, list.nonce, &label)
+            self.users.log_recommendation(ctx, labeled.nonce, &label)
         })?;
         self.users.log_explored(&log_id, explored)?;
 
@@ -236,14 +252,14 @@ impl RecommendService {
             floors_unmet: unmet_minimums,
             ..decision_to_proto(&decision)
         });
-        response.arm = list.name_arm();
+        response.arm = labeled.arm_name();
         meter.run_stage(RequestStage::Count, || {
-            self.events.count_list(caller, &list, measured, &exposure)
+            self.events.count_result(caller, &labeled, measured, &exposure)
         });
 
         response.receipt = user.receipt;
         response.can_store_consent = Some(self.users.can_store_consent(caller, &resolved_law));
-        response.home_edge = self.home_edge_url(home);
+        response.home_edge = self.edge_url(event_domain);
         response.served_by = Some(self.context.served_by());
         response.took_ms = started_at.elapsed().as_secs_f64() * 1000.0;
         Ok(response)
@@ -272,12 +288,23 @@ impl RecommendService {
         }
 
         // The row may have been defined a moment ago, so catch up with the catalog before refusing the request.
-        self.items.read_latest(caller, |_| Ok(())).await?;
+        self.catalog_service.read_latest(caller, |_| Ok(())).await?;
         check_against_catalog(query, &self.catalog.view())
     }
 
+    /// Returns the items of earlier pages, which the query's page token lists.
+    fn open_page_token(
+        &self,
+        caller: &VerifiedCaller,
+        query: &RecommendQuery,
+    ) -> Result<ShownItems, Failure> {
+        self.context.keys.cluster.open_with(TOKEN_GRACE_MS, |keys| {
+            keys.pages.open_token(query.page.as_deref(), caller.user_identity())
+        })
+    }
+
     /// Returns the domain to which the app should send this user's events.
-    fn find_event_domain<'a>(
+    fn event_domain<'a>(
         &'a self,
         caller: &VerifiedCaller,
         law: &'a ApplicableLaw,
@@ -291,41 +318,33 @@ impl RecommendService {
     }
 
     /// Returns whether the recommendations may be worse than those that the user's home domain would have made.
-    fn has_missed_home(
-        &self,
-        caller: &VerifiedCaller,
-        user: &UserContext,
-        decision: &Decision,
-        law: &ApplicableLaw,
-        profile_source: ProfileSource,
-    ) -> bool {
+    fn is_degraded(&self, ctx: RecommendContext<'_>, profile_source: ProfileSource) -> bool {
+        let RecommendContext { caller, user, law, decision, .. } = ctx;
         if user.home_status == HomeStatus::Reachable {
             // A router before release 0.6 asks the domain of the user's location, even if their events are stored at home.
             return profile_source == ProfileSource::VisitorSlice && are_events_linked_at_home(law);
         }
 
         // After a minute without contact to its domain, a jurisdiction counts as unknown, and so as STRICT.
-        let is_degraded =
+        let is_home_unreachable =
             decision.reasons.contains(ReasonCode::HomeUnreachable) || law.jurisdiction_unknown;
         let home = self.context.resolve_law(caller.home(), caller.home()).home.domain.clone();
-        is_degraded && home.is_some_and(|home| self.context.policy.has_domain(&home))
+        is_home_unreachable && home.is_some_and(|home| self.context.policy.has_domain(&home))
     }
 
     /// Reads the stored profile, if the decision allows this node to.
     async fn read_profile(
         &self,
-        caller: &VerifiedCaller,
-        user: &UserContext,
-        decision: &Decision,
-        law: &ApplicableLaw,
+        ctx: RecommendContext<'_>,
     ) -> Result<(Option<Arc<OpenUser>>, ProfileSource), Failure> {
+        let RecommendContext { caller, user, law, decision, .. } = ctx;
         let here = self.context.domain();
         let home = match &law.home.domain {
             Some(home) if decision.profile_read != ProfileRead::Nowhere => home,
             _ => return Ok((None, ProfileSource::Nowhere)),
         };
         if home == here {
-            return Ok((user.person.clone(), ProfileSource::Home));
+            return Ok((user.cached_user.clone(), ProfileSource::Home));
         }
 
         // A backend with an API key calls its own domain, wherever its guest is.
@@ -336,62 +355,49 @@ impl RecommendService {
         if decision.profile_read == ProfileRead::Location
             && law.location.domain.as_ref() == Some(here)
         {
-            let slice = self.read_visitor_slice(caller).await?;
-            return Ok((Some(slice), ProfileSource::VisitorSlice));
+            let cached_user = self.users.open_visitor_slice(caller).await?;
+            return Ok((Some(cached_user), ProfileSource::VisitorSlice));
         }
 
         Err(wrong_profile_domain(home))
     }
 
-    /// Reads what this domain has stored about a visitor. The records in their home domain are never sent here.
-    async fn read_visitor_slice(&self, caller: &VerifiedCaller) -> Result<Arc<OpenUser>, Failure> {
-        let user = self.users.locate_user(caller).await?;
-        let limits = &self.context.time_limits;
-        user.shard.group.ensure_fresh(limits.consent_age_max, limits.read_timeout).await?;
-
-        let slice = self.users.open_user(&user)?;
-        self.users.recheck_user(caller, &user)?;
-        Ok(slice)
-    }
-
-    /// Ranks the items and explains them. Without `rng`, there is no exploration.
+    /// Ranks the items and explains them.
     fn rank_items(
         &self,
-        user: RankedUser<'_>,
-        query: &RecommendQuery,
-        shown: ShownItems,
-        decision: &Decision,
-        rng: Option<CounterRng>,
+        ctx: RecommendContext<'_>,
+        args: RankingArgs<'_>,
     ) -> Result<RankedResponse, Failure> {
-        let caller = user.caller;
-        let history =
-            self.find_history(user.record, &user.context.blocked, decision.granted_signals)?;
+        let RecommendContext { caller, user, decision, .. } = ctx;
+        let RankingArgs { query, cached_user, label, shown, rng } = args;
+
+        let history = self.granted_history(cached_user, &user.blocked, decision.granted_signals)?;
         let popular = self.popular_items(decision);
         let now = self.context.now();
         let catalog = self.catalog.view_for(query.attribute_access, now);
-        let floors = self.find_floors(decision);
+        let thresholds = self.privacy_thresholds(decision);
 
         let disclosure = if decision.location_domain.as_ref() == Some(self.context.domain()) {
             HistoryDisclosure::Named
         } else {
             HistoryDisclosure::Hidden
         };
-        let exposure_release = self.events.steering.find_exposure();
+        let exposure_release = self.events.exposure_release();
         let released_exposure = match &exposure_release {
             Some(release) if decision.granted_signals.contains(Signal::Aggregate) => {
-                release.select_for(user.label, floors)
+                release.select_for(label, thresholds)
             }
             _ => ReleasedExposure::default(),
         };
         let exploration_share_max = if rng.is_some() {
-            find_exploration(query, &catalog).unwrap_or(self.ranking.exploration_share_max)
+            row_exploration(query, &catalog).unwrap_or(self.ranking.exploration_share_max)
         } else {
             Ratio::ZERO
         };
 
         let input = RecommendationInput {
             decision,
-            floors,
+            floors: thresholds,
             query,
             now,
             location: &caller.location,
@@ -409,18 +415,18 @@ impl RecommendService {
         let ranking = meter.run_stage(RequestStage::Rank, || recommend_items(&input, &catalog));
 
         // The ranking caches what it derives from the history, so the user's entry in the cache may have grown.
-        if let Some(record) = user.record {
-            self.users.shards.open_users.recount_bytes(record);
+        if let Some(cached_user) = cached_user {
+            self.users.recount_bytes(cached_user);
         }
         for fault in &ranking.failures {
-            tracing::error!(%fault, "a source failed");
+            tracing::error!(%fault, "candidate source failed");
         }
 
         let indices: Vec<_> = ranking.items.iter().map(|item| item.index).collect();
         let measured = meter.run_stage(RequestStage::Measure, || {
-            self.list_meter.measure_items(caller.home(), decision, &catalog, &indices)
+            self.result_meter.measure_items(caller.home(), decision, &catalog, &indices)
         });
-        let objectives = find_objectives(query, &catalog).unwrap_or(self.ranking.objectives);
+        let objectives = row_objectives(query, &catalog).unwrap_or(self.ranking.objectives);
         let exposure =
             ListExposure::from_ranking(&ranking, &catalog, objectives.has_fair_attention());
 
@@ -442,7 +448,7 @@ impl RecommendService {
         ranking: &RankingResult,
     ) -> v1::RecommendResponse {
         let query = input.query;
-        let notices = list_notices(input, catalog, ranking);
+        let notices = build_notices(input, catalog, ranking);
 
         let next_page = if ranking.has_more {
             let shown = ShownItems::after_page(input, catalog, ranking);
@@ -465,7 +471,7 @@ impl RecommendService {
             expires_at: time_to_rfc3339(expires_at),
             items,
             row: query.row.clone(),
-            kind: find_row_kind(query, catalog).map(|kind| kind.as_str().to_owned()),
+            kind: row_kind(query, catalog).map(|kind| kind.as_str().to_owned()),
             next_page,
             notices,
             main_parameters: main_parameters(ranking, &texts),
@@ -476,7 +482,7 @@ impl RecommendService {
     /// Returns the texts of reasons and main parameters, in the language of the request and with the shop's own wording.
     fn load_texts(&self, query: &RecommendQuery, ranking: &RankingResult) -> TextCatalog {
         let language = query.language.as_deref().and_then(Language::from_tag).unwrap_or_default();
-        let shop = self.users.shards.cached_shop();
+        let shop = self.users.cached_shop();
 
         // Each replacement slows every lookup, so add only those that this response can need.
         let replacements = shop
@@ -495,24 +501,24 @@ impl RecommendService {
     }
 
     /// Returns the part of the user's history that the granted signals allow. It is cached with the user's record.
-    fn find_history(
+    fn granted_history(
         &self,
-        user: Option<&Arc<OpenUser>>,
+        cached_user: Option<&Arc<OpenUser>>,
         blocked: &[ItemId],
         granted: SignalSet,
-    ) -> Result<Arc<KeptHistory>, Failure> {
-        let Some(user) = user else {
-            return Ok(Arc::new(KeptHistory::from(build_history(None, blocked, granted))));
+    ) -> Result<Arc<CachedHistory>, Failure> {
+        let Some(cached_user) = cached_user else {
+            return Ok(Arc::new(CachedHistory::from(build_history(None, blocked, granted))));
         };
 
-        let record = self.context.open_local(&user.record)?;
-        Ok(user.history.get_or_derive((granted, blocked.to_vec()), || {
-            KeptHistory::from(build_history(Some(record), blocked, granted))
+        let record = self.context.open_local(&cached_user.record)?;
+        Ok(cached_user.history.get_or_derive((granted, blocked.to_vec()), || {
+            CachedHistory::from(build_history(Some(record), blocked, granted))
         }))
     }
 
     /// Returns the privacy thresholds: the stricter of the decision's and this domain's.
-    pub(super) fn find_floors(&self, decision: &Decision) -> CountFloors {
+    pub(super) fn privacy_thresholds(&self, decision: &Decision) -> CountFloors {
         self.context.policy.find_release_floors(decision.count_floors(), self.context.now())
     }
 
@@ -522,16 +528,16 @@ impl RecommendService {
             return Arc::default();
         }
 
-        let floors = self.find_floors(decision);
+        let thresholds = self.privacy_thresholds(decision);
         let built_ms = self.catalog.view().served_lists().map_or(0, |lists| lists.stamp.built_ms);
-        self.popularity_cache.get_or_compute(floors, built_ms, || {
+        self.popularity_cache.get_or_compute(thresholds, built_ms, || {
             let groups = self.users.shards.list_popularity()?;
-            Some(release_popular_items(groups.iter().map(Arc::as_ref), floors.k_min))
+            Some(release_popular_items(groups.iter().map(Arc::as_ref), thresholds.k_min))
         })
     }
 
-    fn home_edge_url(&self, home: Option<&DomainId>) -> Option<String> {
-        self.control.view().domains.get(home?)?.edge_url.clone()
+    fn edge_url(&self, domain: Option<&DomainId>) -> Option<String> {
+        self.control.view().domains.get(domain?)?.edge_url.clone()
     }
 }
 
@@ -549,15 +555,15 @@ fn check_response_size(response: &v1::RecommendResponse) -> Result<(), Failure> 
 
 /// Returns the label with what is known only after the ranking.
 fn complete_label(
-    list: &LabeledList,
+    labeled: &LabeledResult,
     response: &v1::RecommendResponse,
     exposure: &ListExposure,
 ) -> ListLabel {
-    let is_counted = list.person.is_some();
+    let is_counted = labeled.person.is_some();
     ListLabel {
         items: Some(response.items.len() as u32),
-        explored: if is_counted { exposure.name_explored() } else { Vec::new() },
-        ..list.label.clone()
+        explored: if is_counted { exposure.explored_hashes() } else { Vec::new() },
+        ..labeled.label.clone()
     }
 }
 
@@ -572,7 +578,7 @@ fn home_unreachable_notice() -> v1::Notice {
 fn wrong_profile_domain(home: &DomainId) -> Failure {
     Failure::new(
         ErrorKind::Stale,
-        format!("this profile is read in domain {home} alone: ask a node there"),
+        format!("this profile can only be read in domain {home}; send the request to a node there"),
     )
 }
 

@@ -29,13 +29,13 @@ impl CensusName {
 
 /// The figures of one list.
 #[derive(Default)]
-pub(in crate::service) struct MeasuredList {
+pub(in crate::service) struct MeasuredResult {
     pub(super) name: CensusName,
     pub(super) values: Option<[f64; ListMeasure::ALL.len()]>,
     pub(super) item_hashes: Vec<u32>,
 }
 
-impl MeasuredList {
+impl MeasuredResult {
     pub(super) fn add_to_cell(&self, cell: &mut CensusCell) {
         let values = self.values.into_iter().flatten();
         for (sum, value) in cell.values.iter_mut().zip(values) {
@@ -48,14 +48,14 @@ impl MeasuredList {
 }
 
 /// Measures the public value of lists.
-pub(crate) struct ListMeter {
+pub(crate) struct ResultMeter {
     /// Hashes items with a key that the data directory lacks.
     item_hashes: CounterRng,
     /// The time of the served lists, and the sum of their items' users.
     taken: Mutex<(i64, u64)>,
 }
 
-impl ListMeter {
+impl ResultMeter {
     pub(crate) fn new(key: &LogIdKey) -> Self {
         let seed = u128::from_le_bytes(key.derive_id([0; 8], b"census")) >> 64;
         Self { item_hashes: CounterRng::new(seed as u64), taken: Mutex::default() }
@@ -83,14 +83,14 @@ impl ListMeter {
         decision: &Decision,
         catalog: &CatalogView<'_>,
         rows: &[ItemIndex],
-    ) -> Option<MeasuredList> {
+    ) -> Option<MeasuredResult> {
         if decision.epsilon_max().is_some() {
             return None;
         }
         let pack = decision.packs.first()?;
         let place = name_counted_place(pack, home);
         let items = rows.iter().filter_map(|row| catalog.metadata(*row));
-        Some(MeasuredList {
+        Some(MeasuredResult {
             values: measure_list(catalog, rows, pack_to_country(&place), self.share_items(catalog)),
             item_hashes: items
                 .map(|item| self.item_hashes.draw_u64(item.id.stable_hash()) as u32)

@@ -15,12 +15,12 @@ use bailiwick_proto::v1;
 use parking_lot::Mutex;
 use prost::Message as _;
 
-use super::census::{CensusName, MeasuredList, name_counted_place};
+use super::census::{CensusName, MeasuredResult, name_counted_place};
 use super::consent_answers::SWITCHED_OFF;
 use super::exposure::{ListExposure, UnsentExposure};
 use crate::service::EventService;
 use crate::service::caller::VerifiedCaller;
-use crate::service::recommend::label::LabeledList;
+use crate::service::recommend::label::LabeledResult;
 
 /// A node that dies loses the counts of this time.
 const FLUSH_INTERVAL: Duration = Duration::from_secs(5);
@@ -74,11 +74,11 @@ impl EventService {
     }
 
     /// Counts a served list. Each request without a token counts as another person.
-    pub(in crate::service) fn count_list(
+    pub(in crate::service) fn count_result(
         &self,
         caller: &VerifiedCaller,
-        list: &LabeledList,
-        measured: Option<MeasuredList>,
+        list: &LabeledResult,
+        measured: Option<MeasuredResult>,
         exposure: &ListExposure,
     ) {
         if caller.is_probe() {
@@ -95,7 +95,7 @@ impl EventService {
             } else {
                 person
             };
-            self.unsent_counts.exposure.count_list(&list.label, exposure, person);
+            self.unsent_counts.exposure.count_result(&list.label, exposure, person);
         }
         let is_compared = list.label.experiment != 0;
         let values = measured.as_ref().and_then(|measured| measured.values).filter(|_| is_compared);

@@ -54,7 +54,7 @@ impl ListExposure {
     }
 
     /// Returns the explored items as a `log_id` carries them.
-    pub(in crate::service) fn name_explored(&self) -> Vec<u32> {
+    pub(in crate::service) fn explored_hashes(&self) -> Vec<u32> {
         self.explored.iter().map(|hash| (hash % SHORT_HASHES) as u32).collect()
     }
 }
@@ -122,7 +122,7 @@ pub(super) struct UnsentExposure {
 }
 
 impl UnsentExposure {
-    pub(super) fn count_list(&self, label: &ListLabel, exposure: &ListExposure, person: u64) {
+    pub(super) fn count_result(&self, label: &ListLabel, exposure: &ListExposure, person: u64) {
         let month = *day_to_month(label.day).start();
         let add_count = |counts: &mut BTreeMap<u64, StoredExposure>, subject, count| {
             let own = counts.entry(subject).or_default();
@@ -254,11 +254,11 @@ impl EventService {
 
     /// Returns the dues by the served item-to-item tables, whose counts of users don't fade.
     pub(super) async fn find_dues(&self) -> Result<Arc<CreatorDues>, Failure> {
-        let built_ms = self.item_catalog.view().served_lists().map(|lists| lists.stamp.built_ms);
+        let built_ms = self.catalog.view().served_lists().map(|lists| lists.stamp.built_ms);
         if let Some((_, dues)) = self.steering.dues.lock().as_ref().filter(|it| it.0 == built_ms) {
             return Ok(Arc::clone(dues));
         }
-        let catalog = Arc::clone(&self.item_catalog);
+        let catalog = Arc::clone(&self.catalog);
         let dues = self.offload.call(move || CreatorDues::from_catalog(&catalog.view())).await;
         let dues =
             Arc::new(dues.map_err(|error| Failure::new(ErrorKind::Broken, error.to_string()))?);

@@ -24,8 +24,8 @@ use bailiwick_proto::v1;
 use bailiwick_proto::v1::reports_server::Reports;
 use tonic::{Request, Response};
 
-pub(crate) use self::census::ListMeter;
-pub(super) use self::census::{MeasuredList, name_counted_place};
+pub(crate) use self::census::ResultMeter;
+pub(super) use self::census::{MeasuredResult, name_counted_place};
 pub(crate) use self::consent_answers::ConsentAnswers;
 pub(crate) use self::counting::UnsentCounts;
 use self::days::DaySums;
@@ -136,7 +136,7 @@ impl EventService {
         }
 
         let cells = read_cells(shards, TallyPeriod::Experiment).await?;
-        let running = RunningTest::list_all(&self.item_catalog.view());
+        let running = RunningTest::list_all(&self.catalog.view());
         let mut states = BTreeMap::new();
         let counted = cells.iter().filter(|(_, own)| own.tally.weighted.is_some());
         let ids = running.keys().map(|(_, id)| *id).chain(counted.map(|(it, _)| it.experiment));
@@ -146,8 +146,7 @@ impl EventService {
         let stored = StoredTests { cells, revenue: &revenue, states };
         let experiments = report_experiments(stored, &running, terms);
 
-        let result =
-            self.item_catalog.view().served_lists().and_then(|it| it.stamp.quality.clone());
+        let result = self.catalog.view().served_lists().and_then(|it| it.stamp.quality.clone());
         let quality = Some(report_quality(result.unwrap_or_default(), terms.k_min));
         let mut report = v1::Report { experiments, quality, ..sums.into_report() };
         self.add_misplaced_attention(&mut report, terms.k_min).await?;
@@ -177,7 +176,7 @@ impl EventService {
 
     /// Returns the arms of the row that the report calls `name`.
     fn find_row_arms(&self, name: &str) -> Vec<exposure::RowArm> {
-        let catalog = self.item_catalog.view();
+        let catalog = self.catalog.view();
         let row = catalog.named_rows().iter().find(|(own, _)| shorten_row_name(own) == name);
         list_row_arms(name, row.map(|(_, row)| row)).into_iter().map(|(arm, _)| arm).collect()
     }

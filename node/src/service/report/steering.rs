@@ -76,7 +76,7 @@ impl Steering {
         self.splits.lock().get(&experiment).cloned()
     }
 
-    pub(in crate::service) fn find_exposure(&self) -> Option<Arc<ExposureRelease>> {
+    fn exposure(&self) -> Option<Arc<ExposureRelease>> {
         self.exposure.lock().clone()
     }
 }
@@ -96,6 +96,11 @@ pub(super) fn list_row_arms<'a>(
 }
 
 impl EventService {
+    /// Returns the exposure counts that this node has last released.
+    pub(in crate::service) fn exposure_release(&self) -> Option<Arc<ExposureRelease>> {
+        self.steering.exposure()
+    }
+
     pub(crate) async fn maintain_steering(self: Arc<Self>, settings: RankingConfig) {
         let unsent = &self.unsent_counts.exposure;
         let mut reported_at = Instant::now();
@@ -120,7 +125,7 @@ impl EventService {
     }
 
     async fn refresh_splits(&self, k_min: u32) -> Result<(), Failure> {
-        let mut running = RunningTest::list_all(&self.item_catalog.view());
+        let mut running = RunningTest::list_all(&self.catalog.view());
         running.retain(|_, test| test.goal.is_some());
         self.steering.splits.lock().retain(|id, _| running.keys().any(|(_, own)| own == id));
         if running.is_empty() {
@@ -220,7 +225,7 @@ impl EventService {
     }
 
     fn list_fair_arms(&self, settings: &RankingConfig) -> Vec<RowArm> {
-        let catalog = self.item_catalog.view();
+        let catalog = self.catalog.view();
         let rows = catalog.named_rows();
         let built_in = RowKind::list_names().filter(|name| !rows.contains_key(*name));
         let mut arms: Vec<_> = built_in.flat_map(|name| list_row_arms(name, None)).collect();
@@ -233,7 +238,7 @@ impl EventService {
 
     /// Returns true if the node's settings or any row allow exploration.
     pub(in crate::service) fn is_exploration_enabled(&self, settings: &RankingConfig) -> bool {
-        let catalog = self.item_catalog.view();
+        let catalog = self.catalog.view();
         let mut arms = catalog.named_rows().values().flat_map(NamedRow::list_arms);
         settings.exploration_share_max > Ratio::ZERO
             || arms.any(|arm| arm.exploration > Some(Ratio::ZERO))

@@ -32,12 +32,15 @@ impl UserAccess {
         if let Some(open) = self.shards.open_users.find_user(&user.shard, &user.key) {
             return Ok(inspect(&self.context.open_local(&open.record)?.known));
         }
-        let known = user.shard.group.recall_known(&user.key, || self.read_known(user))?;
+        let known = user.shard.group.cached_known_user(&user.key, || self.read_known(user))?;
         Ok(inspect(&known))
     }
 
     /// Returns a copy of what [`Self::inspect_known`] shows.
-    pub(in crate::service) fn recall_known(&self, user: &LocalUser) -> Result<KnownUser, Failure> {
+    pub(in crate::service) fn cached_known_user(
+        &self,
+        user: &LocalUser,
+    ) -> Result<KnownUser, Failure> {
         self.inspect_known(user, KnownUser::clone)
     }
 
@@ -74,7 +77,7 @@ impl UserAccess {
         claim: UserClaim<'_>,
         asked_at: UnixMillis,
     ) -> Result<KnownUser, Failure> {
-        let known = self.recall_known(user)?;
+        let known = self.cached_known_user(user)?;
         let shard = &user.shard;
         let merged = known.merge(claim)?;
         let RecordChange { patch, reset_until } = known.plan_change(&merged);
@@ -100,7 +103,7 @@ impl UserAccess {
         asked_at: UnixMillis,
         is_stored: bool,
     ) -> Result<(), Failure> {
-        let known = self.recall_known(user)?;
+        let known = self.cached_known_user(user)?;
         let is_from_child = stated.is_minor() && stated.stated_at.0 != 0;
         // A former home learns nothing more, unless it is stricter.
         let claim =
@@ -116,7 +119,7 @@ impl UserAccess {
 
     /// Stores the home, the age and the opt-out signal of a stored user's request without events, if they differ from
     /// the known ones. Only events lift the signal, since a user's devices differ. If this fails, the next request tries again.
-    pub(in crate::service) async fn note_token(
+    pub(in crate::service) async fn store_token_facts(
         &self,
         caller: &VerifiedCaller,
         user: &LocalUser,
@@ -158,7 +161,7 @@ impl UserAccess {
         user: &LocalUser,
     ) {
         if let Ok(known) = self.read_known(user) {
-            self.note_token(caller, user, &known).await;
+            self.store_token_facts(caller, user, &known).await;
         }
     }
 

@@ -21,6 +21,7 @@ use bailiwick_node_users::{
     ChoicesInForce, Datum, EventKind, KnownUser, ProfileEntry, UserRecord, is_younger,
 };
 use bailiwick_proto::failure::Failure;
+use bailiwick_proto::v1;
 use bailiwick_proto::validate::normalize_text;
 
 use super::access::LocalUser;
@@ -41,15 +42,15 @@ pub(in crate::service) enum ConsentSource {
 #[derive(Clone, Copy)]
 pub(in crate::service) enum ContextUse<'a> {
     /// A recommendation needs the user's profile and blocked items, and its response carries a consent receipt.
-    List,
-    /// The events of this user need only the choices.
+    Recommend,
+    /// Recording events needs only the privacy choices of the given user.
     Events(&'a LocalUser),
 }
 
-/// The user's choices, and their source.
+/// What a request knows about its user: their privacy choices, and where those were read.
 pub(in crate::service) struct UserContext {
     pub(in crate::service) choices: ChoicesInForce,
-    /// The age that home has stored, if it is a child's.
+    /// The age that the home domain has stored, if the user is a child.
     child_age: Option<(AgeBand, AgeAssurance)>,
     pub(in crate::service) home_status: HomeStatus,
     /// Whether `choices` are the user's own, or a strict fallback.
@@ -61,7 +62,7 @@ pub(in crate::service) struct UserContext {
     /// The user's key and shard, if this is the home domain and a replica of the shard answers.
     pub(in crate::service) at_home: Option<LocalUser>,
     /// The user's decrypted records; `None` away from home, and for events.
-    pub(in crate::service) person: Option<Arc<OpenUser>>,
+    pub(in crate::service) cached_user: Option<Arc<OpenUser>>,
     /// A fresh consent receipt; `None` away from home, and for events.
     pub(in crate::service) receipt: Option<String>,
 }
@@ -77,7 +78,7 @@ impl UserContext {
             is_home_late: false,
             blocked: Vec::new(),
             at_home: None,
-            person: None,
+            cached_user: None,
             receipt: None,
         }
     }
@@ -105,7 +106,7 @@ impl UserContext {
     }
 
     fn from_home(known: &KnownUser) -> Self {
-        // It doesn't matter here when the token was issued: a recommendation stores nothing, and events are judged
+        // It doesn't matter here when the token was issued: a recommendation stores nothing, and events are checked
         // again before they are stored.
         let mut choices = known.judge(Datum::from_request(None)).choices;
         if injected_bug!(StaleConsent) && choices.consent != Consent::None {
@@ -138,7 +139,7 @@ impl UserContext {
     }
 
     /// Adds the reason `HOME_UNREACHABLE` to a decision if the user's choices could not be read, because the decision
-    /// may then grant less than the user chose. On its own, it only gives this reason when it drops stored signals.
+    /// may then grant less than the user chose. The policy itself gives this reason only if it drops stored signals.
     pub(in crate::service) fn annotate(&self, mut decision: Decision) -> Decision {
         if injected_bug!(WidenPack) {
             decision.variant = AlgorithmVariant::ProfileFull;
@@ -174,17 +175,17 @@ impl UserAccess {
 
         let user = match usage {
             ContextUse::Events(user) => user.clone(),
-            ContextUse::List => match self.locate_user(caller).await {
+            ContextUse::Recommend => match self.locate_user(caller).await {
                 Ok(user) => user,
                 Err(failure) if failure.kind == ErrorKind::Unavailable => {
-                    return Ok(self.consent_from_receipt(caller, receipt, home));
+                    return Ok(self.context_from_receipt(caller, receipt, home));
                 }
                 Err(failure) => return Err(failure),
             },
         };
 
         let stored = match usage {
-            ContextUse::List => self.load_home_context(caller, &user, receipt, home).await?,
+            ContextUse::Recommend => self.load_home_context(caller, &user, receipt, home).await?,
             ContextUse::Events(_) => self.load_home_choices(caller, &user, receipt, home).await?,
         };
         let context = match stored {
@@ -192,7 +193,7 @@ impl UserAccess {
                 self.recheck_user(caller, &user)?;
                 context
             }
-            None => self.consent_from_receipt(caller, receipt, home),
+            None => self.context_from_receipt(caller, receipt, home),
         };
         Ok(UserContext { at_home: Some(user), ..context })
     }
@@ -205,7 +206,7 @@ impl UserAccess {
         home: &DomainId,
     ) -> UserContext {
         let Some(token) = &caller.token else {
-            return self.consent_from_receipt(caller, receipt, home);
+            return self.context_from_receipt(caller, receipt, home);
         };
 
         let is_home_late = if caller.home_unreachable {
@@ -214,7 +215,7 @@ impl UserAccess {
         } else {
             match self.remote_domains.for_caller(caller).fetch_receipt(home, token).await {
                 Ok(fetched) => {
-                    if let Some(claims) = self.read_receipt(caller, &fetched, home) {
+                    if let Some(claims) = self.verify_receipt(caller, &fetched, home) {
                         return UserContext::from_receipt(claims, HomeStatus::Reachable);
                     }
                     false
@@ -226,7 +227,7 @@ impl UserAccess {
             }
         };
 
-        UserContext { is_home_late, ..self.consent_from_receipt(caller, receipt, home) }
+        UserContext { is_home_late, ..self.context_from_receipt(caller, receipt, home) }
     }
 
     /// Loads the context for a recommendation from this replica. Returns `None` if the replica may be stale.
@@ -241,33 +242,34 @@ impl UserAccess {
             return Ok(None);
         }
 
-        let mut cached = self.open_user(user)?;
+        let mut cached_user = self.open_user(user)?;
         // A receipt that was issued from the cached records can't be newer than they are, so it needs no check.
         if let Some(receipt) = receipt
-            && !cached.last_receipt.has_text(receipt)
+            && !cached_user.last_receipt.has_text(receipt)
         {
             if !self.catch_up_with_receipt(caller, user, receipt, home).await {
                 return Ok(None);
             }
-            cached = self.open_user(user)?;
+            cached_user = self.open_user(user)?;
         }
 
-        let record = self.context.open_local(&cached.record)?;
-        let known = self.note_caller(caller, user, &record.known).await?;
+        let record = self.context.open_local(&cached_user.record)?;
+        let known = self.update_known_user(caller, user, &record.known).await?;
         let blocked = record.blocked_items.iter().map(|block| block.item.clone()).collect();
         let new_receipt =
-            self.issue_receipt(caller, &known, &record.blocked_items, &cached.last_receipt);
-        self.shards.open_users.recount_bytes(&cached);
+            self.issue_receipt(caller, &known, &record.blocked_items, &cached_user.last_receipt);
+        self.recount_bytes(&cached_user);
 
         Ok(Some(UserContext {
             blocked,
-            person: Some(cached),
+            cached_user: Some(cached_user),
             receipt: new_receipt,
             ..UserContext::from_home(&known)
         }))
     }
 
-    /// Like [`Self::load_home_context`], but for events, which need neither the profile nor a new receipt.
+    /// Loads only the privacy choices from this replica, because events need neither the profile nor a
+    /// new receipt. Returns `None` if the replica may be stale.
     async fn load_home_choices(
         &self,
         caller: &VerifiedCaller,
@@ -284,7 +286,7 @@ impl UserAccess {
             return Ok(None);
         }
 
-        let known = self.note_caller(caller, user, &self.recall_known(user)?).await?;
+        let known = self.update_known_user(caller, user, &self.cached_known_user(user)?).await?;
         Ok(Some(UserContext::from_home(&known)))
     }
 
@@ -297,7 +299,7 @@ impl UserAccess {
         receipt: &str,
         home: &DomainId,
     ) -> bool {
-        match self.read_receipt(caller, receipt, home) {
+        match self.verify_receipt(caller, receipt, home) {
             Some(claims) if claims.freshness == ReceiptFreshness::Fresh => {
                 let timeout = self.context.time_limits.read_timeout;
                 user.shard.group.wait_applied(claims.revision, timeout).await.is_ok()
@@ -308,14 +310,14 @@ impl UserAccess {
 
     /// Merges the facts in the caller's token into what is known about the user. New facts are also stored, but only
     /// for a user who has records already.
-    async fn note_caller(
+    async fn update_known_user(
         &self,
         caller: &VerifiedCaller,
         user: &LocalUser,
         known: &KnownUser,
     ) -> Result<KnownUser, Failure> {
         if known.has_records() {
-            self.note_token(caller, user, known).await;
+            self.store_token_facts(caller, user, known).await;
         }
         self.merge_caller(caller, known)
     }
@@ -325,21 +327,45 @@ impl UserAccess {
         self.shards.open_users.open_user(&user.shard, &user.key, &self.context.local_domain)
     }
 
+    /// Reads what this domain has stored about a visitor. The records in their home domain are
+    /// never sent here.
+    pub(in crate::service) async fn open_visitor_slice(
+        &self,
+        caller: &VerifiedCaller,
+    ) -> Result<Arc<OpenUser>, Failure> {
+        let user = self.locate_user(caller).await?;
+        self.ensure_fresh(&user).await?;
+
+        let cached_user = self.open_user(&user)?;
+        self.recheck_user(caller, &user)?;
+        Ok(cached_user)
+    }
+
+    /// Updates the size of a user's entry in the cache, after a request has added to it.
+    pub(in crate::service) fn recount_bytes(&self, cached_user: &Arc<OpenUser>) {
+        self.shards.open_users.recount_bytes(cached_user);
+    }
+
+    /// Returns the shop's settings as this node has last read them.
+    pub(in crate::service) fn cached_shop(&self) -> Arc<v1::Shop> {
+        self.shards.cached_shop()
+    }
+
     /// Returns the context from the app's receipt. Without a valid receipt, the choices count as unread.
-    fn consent_from_receipt(
+    fn context_from_receipt(
         &self,
         caller: &VerifiedCaller,
         receipt: Option<&str>,
         home: &DomainId,
     ) -> UserContext {
-        match receipt.and_then(|receipt| self.read_receipt(caller, receipt, home)) {
+        match receipt.and_then(|receipt| self.verify_receipt(caller, receipt, home)) {
             Some(claims) => UserContext::from_receipt(claims, HomeStatus::Unreachable),
             None => UserContext::home_unreachable(),
         }
     }
 
     /// Verifies a consent receipt. Returns `None` unless it is valid, and was issued to this caller by `home`.
-    fn read_receipt(
+    fn verify_receipt(
         &self,
         caller: &VerifiedCaller,
         receipt: &str,
@@ -348,17 +374,17 @@ impl UserAccess {
         let (user_digest, audience) = caller.receipt_subject()?;
         let subject = ExpectedSubject { user_digest: &user_digest, home, audience };
 
-        match self.collect_receipt_keys().verify(receipt, &subject, self.context.now()) {
+        match self.receipt_keys().verify(receipt, &subject, self.context.now()) {
             Ok(claims) => Some(claims),
             Err(refusal) => {
-                tracing::debug!(%refusal, "a receipt was rejected");
+                tracing::debug!(%refusal, "rejected consent receipt");
                 None
             }
         }
     }
 
-    /// Collects each domain's public keys for receipts: the first from the trust bundle, and later ones from the ledger.
-    fn collect_receipt_keys(&self) -> ReceiptKeys {
+    /// Returns each domain's public keys for receipts: the first from the trust bundle, and later ones from the ledger.
+    fn receipt_keys(&self) -> ReceiptKeys {
         let bundle = self.trust.current();
         let ledger = self.context.policy.read_ledger();
 

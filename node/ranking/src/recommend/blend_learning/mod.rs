@@ -6,9 +6,9 @@ mod order_priors;
 mod orders;
 mod short_lives;
 
-pub use next_items::BlendLesson;
+pub use next_items::BlendTrainingData;
 pub use order_priors::choose_order_priors;
-pub use orders::{HeldBackOrder, OrderLesson};
+pub use orders::{HeldBackOrder, OrderTrainingData};
 
 use bailiwick_core::policy::AlgorithmVariant;
 use bailiwick_core::ranking::{

@@ -35,7 +35,7 @@ const SHORT_LIVED_CASES_MAX: usize = 400;
 const TREND_AGE_MS: i64 = 5 * 60 * 1000;
 
 /// The data from which a domain learns its blends.
-pub struct BlendLesson<'a> {
+pub struct BlendTrainingData<'a> {
     /// The lists without the cases' items.
     pub lists: Arc<ServedLists>,
     /// All events. A case reads only those before its moment.
@@ -105,7 +105,7 @@ fn count_events(counts: &mut [u32], events: &[(UnixMillis, u32)]) {
     }
 }
 
-impl BlendLesson<'_> {
+impl BlendTrainingData<'_> {
     /// Returns the blends that rank the cases' items best. Computes for long.
     pub fn learn_blends(mut self, catalog: &ItemCatalog) -> Blends {
         if self.cases.len() < CASES_MIN {

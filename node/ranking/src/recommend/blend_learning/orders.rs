@@ -36,7 +36,7 @@ pub struct HeldBackOrder {
 }
 
 /// The data from which a domain learns the blends of its orders.
-pub struct OrderLesson {
+pub struct OrderTrainingData {
     /// The lists of the time before the orders.
     pub lists: Arc<ServedLists>,
     pub orders: Vec<HeldBackOrder>,
@@ -46,7 +46,7 @@ pub struct OrderLesson {
     pub floors: CountFloors,
 }
 
-impl OrderLesson {
+impl OrderTrainingData {
     /// The fewest orders that are worth a lesson.
     pub const ORDERS_MIN: usize = CASES_MIN;
 

@@ -67,18 +67,18 @@ struct OwnItem {
 
 impl AgainSource {
     pub(in crate::recommend) fn new(
-        request: &RecommendationInput<'_>,
+        input: &RecommendationInput<'_>,
         plan: &RankingPlan<'_>,
         blend: &Blend,
     ) -> Self {
         let catalog = plan.evidence.catalog;
         let mut found = Vec::new();
-        if request.decision.variant.required_signals().contains(Signal::Session) {
-            let session = request.query.session.iter().rev();
+        if input.decision.variant.required_signals().contains(Signal::Session) {
+            let session = input.query.session.iter().rev();
             found.extend(session.map(|item| (item, AgainCause::Viewed, Signal::Session)));
         }
-        if can_show_history(request) {
-            found.extend(request.history.behavior.iter().filter_map(|own| {
+        if can_show_history(input) {
+            found.extend(input.history.behavior.iter().filter_map(|own| {
                 Some((&own.item, AgainCause::from_interaction(own)?, Signal::Behavior))
             }));
         }
@@ -99,7 +99,7 @@ impl AgainSource {
             })
             .collect();
         found.sort_by(|a, b| b.weight.total_cmp(&a.weight));
-        found.retain(|own| request.can_use_item(catalog, own.index));
+        found.retain(|own| input.can_use_item(catalog, own.index));
         Self::from_items(found)
     }
 

@@ -168,7 +168,7 @@ impl<'a> PopularSource<'a> {
     ) -> Self {
         let mut source = Self { catalog, popular, passing, best_score: 1.0 };
 
-        let best_item = source.list_indices().next();
+        let best_item = source.indices().next();
         if let Some(index) = best_item
             && let Some(score) = source.popular.score(catalog, index)
         {
@@ -177,8 +177,8 @@ impl<'a> PopularSource<'a> {
         source
     }
 
-    fn list_indices(&self) -> impl Iterator<Item = ItemIndex> {
-        self.popular.list_indices(self.catalog, |index| {
+    fn indices(&self) -> impl Iterator<Item = ItemIndex> {
+        self.popular.indices(self.catalog, |index| {
             self.passing.is_none_or(|passing| passing.contains(index))
         })
     }
@@ -194,7 +194,7 @@ impl CandidateSource for PopularSource<'_> {
     }
 
     fn find_candidates(&self, wanted: usize, filter: &ItemFilter<'_>) -> CandidateResult {
-        score_items(self, filter.select(self.list_indices()).take(wanted))
+        score_items(self, filter.select(self.indices()).take(wanted))
     }
 
     fn score(&self, index: ItemIndex) -> Option<SourceScore> {
@@ -288,7 +288,7 @@ impl CandidateSource for InterestSource<'_> {
 
         let mut indices: Vec<ItemIndex> = self
             .popular
-            .list_indices(self.catalog, |_| true)
+            .indices(self.catalog, |_| true)
             .take(INTEREST_ITEMS_MAX)
             .filter(|&index| self.is_match(index) && filter.allows(index))
             .take(wanted)

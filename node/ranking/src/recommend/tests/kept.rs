@@ -6,12 +6,12 @@ use serde_json::json;
 
 use super::*;
 use crate::catalog::testing::CatalogReplica;
-use crate::recommend::{KeptHistory, PopularItems};
+use crate::recommend::{CachedHistory, PopularItems};
 
 /// Asks with what earlier requests have kept, and without it.
 fn rank_twice(
     catalog: &ItemCatalog,
-    history: &KeptHistory,
+    history: &CachedHistory,
     popular: &PopularItems,
     decision: &Decision,
     asked: serde_json::Value,
@@ -65,7 +65,7 @@ fn random_requests_get_the_answers_that_nothing_kept_would_give() {
         let [kept, fresh] = rank_twice(&catalog, history, &popular, decision, asked, &counts);
         assert!(kept == fresh && !kept.items.is_empty(), "request {number}");
     }
-    assert!(histories.iter().any(|history: &KeptHistory| history.count_derived_bytes() > 1000));
+    assert!(histories.iter().any(|history: &CachedHistory| history.count_derived_bytes() > 1000));
 }
 
 #[test]

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::recommend::{
-    HeldBackOrder, OrderLesson, QualityTest, choose_order_priors, list_notices,
+    HeldBackOrder, OrderTrainingData, QualityTest, build_notices, choose_order_priors,
 };
 
 const GRINDER: u32 = 0;
@@ -73,7 +73,7 @@ fn ask(disclosure: HistoryDisclosure, asked: Value) -> Vec<String> {
     let ranking = recommend_items(&request, &catalog);
     let items =
         items_to_proto(&ranking, &catalog, &history, disclosure, &query, &TextCatalog::default());
-    let notices = list_notices(&request, &catalog, &ranking).into_iter().map(|notice| notice.key);
+    let notices = build_notices(&request, &catalog, &ranking).into_iter().map(|notice| notice.key);
     items.iter().map(|item| format!("{}:{}", item.item, item.why[0].key)).chain(notices).collect()
 }
 
@@ -141,7 +141,7 @@ fn held_back_orders_overrule_the_prior() {
         at: UnixMillis(0),
         history: Vec::new(),
     };
-    let lesson = OrderLesson {
+    let lesson = OrderTrainingData {
         lists,
         orders: (0..100).map(to_order).collect(),
         teaches_profile: false,
@@ -165,7 +165,7 @@ fn a_grocer_learns_that_best_sellers_beat_the_kinds_of_a_rare_item() {
     };
     let orders = (600..900).map(to_order).collect();
     let lesson =
-        OrderLesson { lists, orders, teaches_profile: false, floors: CountFloors::default() };
+        OrderTrainingData { lists, orders, teaches_profile: false, floors: CountFloors::default() };
     let blend = lesson.improve_blends(Blends::default(), &shop).get(Occasion::Together);
     assert!(blend.weight(BlendPart::Sales) > 3.0 * blend.weight(BlendPart::Kinds), "{blend:?}");
 }

@@ -4,7 +4,7 @@ use bailiwick_learning::{DomainSales, ItemSales, PopularItem, PopularList};
 use serde_json::{Value, json};
 
 use super::*;
-use crate::recommend::{PopularItems, list_notices};
+use crate::recommend::{PopularItems, build_notices};
 
 const ARTICLES: u32 = 1050;
 
@@ -42,7 +42,7 @@ fn ask_sites(asked: Value, floors: CountFloors) -> (Vec<u32>, Vec<String>) {
         ..request(&decision, &query, &location, &history, &[], 0)
     };
     let ranking = recommend_items(&request, &catalog);
-    let notices = list_notices(&request, &catalog, &ranking).into_iter().map(|notice| notice.text);
+    let notices = build_notices(&request, &catalog, &ranking).into_iter().map(|notice| notice.text);
     (list_ids(&catalog, &ranking).iter().map(|id| id.parse().unwrap()).collect(), notices.collect())
 }
 

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::*;
 use crate::catalog::FORMAT;
 use crate::catalog::testing::CatalogReplica;
-use crate::recommend::list_notices;
+use crate::recommend::build_notices;
 
 const PRIVATE_NAMES: [&str; 4] = ["cost", "margin", "tags", "type"];
 
@@ -45,7 +45,7 @@ fn ask_shop(shop: &CatalogReplica, access: AttributeAccess, asked: Value) -> Val
     let ranking = recommend_items(&request, &catalog);
     let texts = TextCatalog::default();
     let items = items_to_proto(&ranking, &catalog, &history, request.disclosure, &query, &texts);
-    json!({"items": items, "notices": list_notices(&request, &catalog, &ranking)})
+    json!({"items": items, "notices": build_notices(&request, &catalog, &ranking)})
 }
 
 fn observe_as_visitor(shop: &CatalogReplica) -> Vec<Value> {

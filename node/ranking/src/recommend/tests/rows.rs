@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::*;
 use crate::catalog::FORMAT;
 use crate::catalog::testing::CatalogReplica;
-use crate::recommend::{check_against_catalog, list_notices};
+use crate::recommend::{build_notices, check_against_catalog};
 
 /// Returns a café whose row `menu` has a definition.
 fn cafe(mut definition: Value) -> CatalogReplica {
@@ -60,7 +60,7 @@ fn ask_as(
     );
     (
         items.iter().map(|item| format!("{}:{}", item.item, item.why[0].key)).collect(),
-        list_notices(&request, &catalog, &ranking).into_iter().map(|notice| notice.key).collect(),
+        build_notices(&request, &catalog, &ranking).into_iter().map(|notice| notice.key).collect(),
     )
 }
 
@@ -243,7 +243,7 @@ fn abroad_no_missing_candidate_tells_what_the_user_bought() {
         let catalog = cafe.catalog.view();
         let ranking = recommend_items(&request, &catalog);
         assert_eq!(
-            (ranking.items.len(), list_notices(&request, &catalog, &ranking).len()),
+            (ranking.items.len(), build_notices(&request, &catalog, &ranking).len()),
             expected
         );
     }

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::feeds::Viewer;
 use super::*;
 use crate::catalog::FORMAT;
-use crate::recommend::list_notices;
+use crate::recommend::build_notices;
 
 /// Returns episodes, the last one first, so that it is the most popular.
 fn list_episodes(series: &str, count: u32) -> Vec<Value> {
@@ -175,6 +175,6 @@ fn for_a_browser_a_private_attribute_is_an_unknown_one() {
     viewer.with_request(&json!({"distinct": "label"}), |request, catalog| {
         let page = recommend_items(&request, catalog);
         assert_eq!(list_ids(catalog, &page), viewer.ask(json!({})));
-        assert_eq!(list_notices(&request, catalog, &page)[0].key, "unknown_attribute");
+        assert_eq!(build_notices(&request, catalog, &page)[0].key, "unknown_attribute");
     });
 }

@@ -8,13 +8,13 @@ use serde_json::{Value, json};
 use super::*;
 use crate::catalog::testing::CatalogReplica;
 use crate::recommend::shared::find_shared_slate;
-use crate::recommend::{KeptHistory, PopularItems, rank_catalog};
+use crate::recommend::{CachedHistory, PopularItems, rank_catalog};
 
 /// A shop whose best sellers are the items from 200 on, and one visitor.
 struct ShopVisit {
     replica: CatalogReplica,
     popular: PopularItems,
-    history: KeptHistory,
+    history: CachedHistory,
     facts: RequestFacts,
     location: &'static str,
     age_min: u8,
@@ -35,7 +35,7 @@ impl ShopVisit {
         Self {
             replica,
             popular: counts.into(),
-            history: KeptHistory::default(),
+            history: CachedHistory::default(),
             facts: agreeing(),
             location: "US",
             age_min: 18,

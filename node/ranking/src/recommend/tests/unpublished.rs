@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::*;
 use crate::catalog::read::read_item;
 use crate::catalog::testing::CatalogReplica;
-use crate::recommend::{KeptHistory, PastInteraction, list_notices};
+use crate::recommend::{CachedHistory, PastInteraction, build_notices};
 
 const BEFORE_LAUNCH: UnixMillis = UnixMillis(1000);
 const LAUNCH: UnixMillis = UnixMillis(60_000);
@@ -27,7 +27,7 @@ fn stock_shop(has_secret: bool) -> CatalogReplica {
     shop
 }
 
-fn like_secret() -> KeptHistory {
+fn like_secret() -> CachedHistory {
     let like = PastInteraction {
         item: "secret".parse().unwrap(),
         kind: "like".parse().unwrap(),
@@ -43,7 +43,7 @@ fn like_secret() -> KeptHistory {
 /// Names the item in each way that a caller has.
 fn observe(
     shop: &CatalogReplica,
-    history: &KeptHistory,
+    history: &CachedHistory,
     access: AttributeAccess,
     now: UnixMillis,
 ) -> Vec<Value> {
@@ -65,7 +65,7 @@ fn observe(
         let texts = TextCatalog::default();
         let items = items_to_proto(&ranking, &catalog, history, request.disclosure, &query, &texts);
         answers
-            .push(json!({"items": items, "notices": list_notices(&request, &catalog, &ranking)}));
+            .push(json!({"items": items, "notices": build_notices(&request, &catalog, &ranking)}));
     }
     for id in ["secret", "secret-large"] {
         let item = read_item(&shop.group.reader(), &id.parse().unwrap(), access, now);
