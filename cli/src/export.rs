@@ -2,6 +2,7 @@
 //!
 //! It holds one page at a time. A file gets its name only when it is whole, so an interrupted export leaves none.
 
+use std::collections::HashSet;
 use std::io::{self, BufWriter, Write};
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -254,8 +255,12 @@ impl Exporter<'_> {
     ) -> Result<String, ExportError> {
         let mut counts = EventCounts::default();
         let mut batch = Vec::new();
+        // A file of orders names a customer on each of their lines.
+        let mut seen = HashSet::new();
         args.visit_users(users, |id| {
-            batch.push(id.to_owned());
+            if seen.insert(id.to_owned()) {
+                batch.push(id.to_owned());
+            }
             if batch.len() == limits::EVENTS_MAX {
                 self.write_users(std::mem::take(&mut batch), &mut counts)?;
             }

@@ -438,7 +438,7 @@ test("an officer signs a report with all checks, and a regulator verifies it", a
   await see(ada, "#report", "ben activated EU-FR version 3");
   await audit(ada, "regulator");
   const [{ requests }] = JSON.parse(await download(ada, "As JSON")).domains;
-  assert.deepEqual(requests.map(({ answered }) => answered), [1, 1, 1]);
+  assert.deepEqual(requests.map(({ answered }) => answered), [1, 1, 1, 0, 0, 0]);
   const report = await download(ada, "Download the report");
   await see(ada, "#report output", "All checks have passed");
   await see(ada, ".first-page", "No personal data were found abroad.");

@@ -86,7 +86,8 @@ async fn an_export_fills_an_empty_cluster_with_equal_items_events_and_choices() 
     let source = Cluster::start(BINARY, ClusterMode::SingleProcess);
     fill_cluster(&source).await;
     let users = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(&users, format!("{}\r\ntex\r\nstranger\r\n", RESIDENTS.join("\r\n"))).unwrap();
+    std::fs::write(&users, format!("{}\r\ntex\r\nstranger\r\nanna\r\n", RESIDENTS.join("\r\n")))
+        .unwrap();
     let export_events =
         |cluster| export(cluster, &["events", "--users", users.path().to_str().unwrap()]);
     let items = export(&source, &["items"]).unwrap();

@@ -62,7 +62,7 @@ grpc_service!(
                 ..v1::ServerKey::default()
             };
             self.apply_action(Action::AddServerKey(key)).boxed().await?;
-            tracing::info!(key = request.name, issuer = %admin.signer, "staff made a server key");
+            tracing::info!(key = request.name, issuer = %admin.signer, "staff made an API key");
             Ok(Response::new(v1::ServerKeyList { secret: Some(secret), ..self.list_server_keys() }))
         }
 
@@ -78,7 +78,7 @@ grpc_service!(
                 return Err(Failure::new(ErrorKind::Refused, message).into());
             }
             self.apply_action(Action::RevokeServerKey(name.clone())).boxed().await?;
-            tracing::info!(key = name, issuer = %admin.signer, "staff revoked a server key");
+            tracing::info!(key = name, issuer = %admin.signer, "staff revoked an API key");
             let notices: Vec<_> = self.back_up_revocation().await.into_iter().collect();
             Ok(Response::new(v1::ServerKeyList { notices, ..self.list_server_keys() }))
         }

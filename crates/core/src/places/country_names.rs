@@ -253,7 +253,7 @@ pub fn find_country_code(name: &str) -> Option<&'static str> {
 
 /// The usual names of the countries that have several.
 const USUAL_NAMES: &str = "argentina,austria,bahamas,belgium,brazil,czechia,eswatini,france,germany,italy,mexico,\
-    myanmar,netherlands,north macedonia,south korea,spain,switzerland,trinidad and tobago,turkey,\
+    myanmar,netherlands,north macedonia,south korea,spain,switzerland,trinidad and tobago,türkiye,\
     united arab emirates,united kingdom,united states,uruguay,vietnam";
 
 /// Returns the English name of a country, by its two letters. `EU` and `UK` count too.
@@ -274,11 +274,17 @@ pub fn list_countries() -> std::collections::BTreeSet<&'static str> {
 }
 
 pub(super) fn capitalize_name(name: &str) -> String {
-    let capitalize = |word: &str| match (word, word.split_at_checked(1)) {
-        ("and" | "of", _) | (_, None) => word.to_owned(),
-        (_, Some((first, rest))) => first.to_uppercase() + rest,
-    };
-    name.split(' ').map(capitalize).collect::<Vec<_>>().join(" ")
+    let mut capitalized = String::new();
+    for word in name.split_inclusive([' ', '-', '.']) {
+        let mut letters = word.chars();
+        if !matches!(word, "and " | "of ")
+            && let Some(first) = letters.next()
+        {
+            capitalized.extend(first.to_uppercase());
+        }
+        capitalized.extend(letters);
+    }
+    capitalized
 }
 
 /// Returns the country that a domain is named after, as a sentence has it: `Canada`, `the United States`. Any other

@@ -163,6 +163,8 @@ mod tests {
         let names = ["EU-AT", "US-CA", "US-DC", "EU", "EU-DE-BY"].map(name_place_code);
         let expected = "Austria|California|District of Columbia|European Union|Germany, BY";
         assert_eq!(names.map(Option::unwrap).join("|"), expected);
+        assert_eq!(name_place_code("GW").unwrap(), "Guinea-Bissau");
+        assert_eq!(name_place_code("VI").unwrap(), "U.S. Virgin Islands");
         assert_eq!(name_place_code("minors"), None);
     }
 
