@@ -54,7 +54,7 @@ class NotifySocket:
 
 @contextmanager
 def run_unit(program: str, role: str, invitation: Path, scratch: Path) -> Iterator[Process]:
-    """Enrols as docs/guides/deploy.md says, then runs ExecStart with its paths moved to `scratch`."""
+    """Enrols as docs/guides/deploy.md says, then runs ExecStart with its paths in `scratch`."""
     unit = (DEPLOY / f"systemd/bailiwick-{role}.service").read_text()
     settings = dict(re.findall(r"^(\w+)=(.*)$", unit, re.MULTILINE))
     folder = Path(f"{scratch}{settings['ReadWritePaths']}")

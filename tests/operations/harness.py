@@ -144,7 +144,7 @@ def sign_report(edge, key):
 
 
 def check_report_after_repair(edge, folder):
-    """Signs a report with a new key from the operator's folder. A documented repair must not make any check fail."""
+    """Signs a report with a new key. No check may fail after a documented repair."""
     scope = "policy:read audit:read privacy:requests"
     create = [PROGRAM, "key", "create", f"officer-{time.time_ns()}", "--domain", "eu"]
     done = run_to_end([*create, "--scope", scope], cwd=folder)

@@ -227,9 +227,7 @@ class Folder(OperatedCluster):
         config = next(self.folder.glob(".bailiwick/*/eu-*/node.toml"))
         self.assertIn("overwrites nothing", self.run_program("restore", "--config", config, code=1))
         keys = str(self.folder / ".bailiwick/pki/us/keys")
-        self.assertIn(
-            "with another key", self.restore(code=1, BAILIWICK_NODE_KEYS_DIR=keys)
-        )
+        self.assertIn("with another key", self.restore(code=1, BAILIWICK_NODE_KEYS_DIR=keys))
         part = max(self.folder.glob("backup/eu/users-eu-0/*/snapshot/000000"))
         whole = part.read_bytes()
         for damaged in (None, whole[:-1], whole[:40] + os.urandom(8) + whole[48:]):

@@ -203,7 +203,9 @@ class FirstDay(ServeStory):
 
     def test_bad_input_is_named_and_leaves_the_folder_empty(self):
         self.assert_refused("--location DE")
-        self.assert_refused("no policy pack covers the jurisdiction XX.*such as DE", "--location", "XX")
+        self.assert_refused(
+            "no policy pack covers the jurisdiction XX.*such as DE", "--location", "XX"
+        )
         self.assert_refused("no transfer.*leave it out", *self.flags, "--host-places", "UK,CN")
         self.assert_refused("copy of pki/", *self.flags, "--restore")
         self.assert_refused("another disk", *self.flags, "--backup", "../shop/data/backup")
