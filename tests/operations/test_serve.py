@@ -417,7 +417,7 @@ class LaterDays(ServeStory):
         shutil.rmtree(self.shop / "data")
         self.start_serve("--restore", launch=self.net.command("b"))
         load.check_stored()
-        check_report_after_repair(self.edge, self.shop)
+        check_report_after_repair(load.edge, self.shop)
 
     def test_a_restore_names_the_domain_that_the_first_day_s_pki_lacks(self):
         serve = self.start_on("a", "--edge", "http://a:8080", "--backup", "../backup")
