@@ -92,7 +92,7 @@ impl ExportCommand {
         let summary = match self {
             Self::Items(output) => output.write_export(|exporter| exporter.write_items())?,
             Self::Events(args) => {
-                let users = args.open_users()?;
+                let users = args.cached_users()?;
                 args.output.write_export(|exporter| exporter.write_events(&users, args))?
             }
         };
@@ -103,7 +103,7 @@ impl ExportCommand {
 
 impl EventArgs {
     /// Opens the file of users, and checks each id.
-    fn open_users(&self) -> Result<PeopleFile, ExportError> {
+    fn cached_users(&self) -> Result<PeopleFile, ExportError> {
         let users = PeopleFile::open(&self.users, self.column.as_deref())
             .map_err(|source| ExportError::Users { file: self.users.clone(), source })?;
         self.visit_users(&users, |_| Ok(()))?;

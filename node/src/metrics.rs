@@ -126,7 +126,7 @@ impl NodeMetrics {
             return Ok(());
         }
         let name = "audit_self_test";
-        let help = "A leak that an audit has planted";
+        let help = "A leak that an audit has injected";
         let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
         ConstGauge::new(1).encode(family.encode_family(&[("markers", markers.as_str())])?)
     }

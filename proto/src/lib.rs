@@ -53,8 +53,27 @@ pub mod peer {
     include!("generated/bailiwick.peer.v1.rs");
 }
 
-/// What stands in logs, applied state and snapshots.
+/// The messages that are stored in logs, applied state and snapshots.
 #[allow(missing_docs, unreachable_pub, clippy::all, clippy::restriction)]
 pub mod store {
     include!("generated/bailiwick.store.v1.rs");
+
+    // The names of these messages up to release 0.6.
+    pub use self::{
+        BasketKeyRecord as BasketKeyRow, BasketRecord as BasketRow, BlocksRecord as BlocksRow,
+        BucketRecord as BucketRow, BuyerRecord as BuyerRow, CaseRecord as CaseRow,
+        CensusRecord as CensusRow, ComplaintRecord as ComplaintRow, ConsentRecord as ConsentRow,
+        ControlRecord as ControlRow, CounterRecord as CounterRow,
+        DeparturesRecord as DeparturesRow, ErasureRecord as ErasureRow, EventRecord as EventRow,
+        FactsRecord as FactsRow, HeadRecord as HeadRow, InterestsRecord as InterestsRow,
+        KeyRecord as KeyRow, LineageRecord as LineageRow, LogHeadRecord as LogHeadRow,
+        MergedRecord as MergedRow, NamedRowRecord as NamedRowRow, OrderMarkRecord as OrderMarkRow,
+        OrderRecord as OrderRow, OrderSpanRecord as OrderSpanRow, OutboxRecord as OutboxRow,
+        PrivateAttributesRecord as PrivateAttributesRow, ProfileRecord as ProfileRow,
+        RevenueRecord as RevenueRow, SaltRecord as SaltRow, ScanRecord as ScanRow,
+        SealedRecord as SealedRow, ShopRecord as ShopRow, SkuOwnerRecord as SkuOwnerRow,
+        SlicesRecord as SlicesRow, SpaceRecord as SpaceRow, StoredItem as ItemRow,
+        TallyRecord as TallyRow, TombstoneRecord as TombstoneRow, control_record as control_row,
+        outbox_record as outbox_row,
+    };
 }

@@ -228,7 +228,7 @@ impl RouterState {
         let view = self.cluster_view.current();
         let location = &admitted.location;
         let today = admitted.received_at.utc_date().unwrap_or_default();
-        let law = view.resolve_law(location, location, today, admitted.started_at);
+        let law = view.resolve_policy(location, location, today, admitted.started_at);
 
         v1::ListEdgesResponse {
             edges: self.order_edges(&view, law.location.domain.as_ref()),

@@ -11,7 +11,7 @@ use bailiwick_base::clock::Clock;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_core::policy::{
-    ApplicableLaw, EventPlacement, HomeStatus, ProfileRead, RequestFacts,
+    ApplicablePolicy, EventPlacement, HomeStatus, ProfileRead, RequestFacts,
     are_events_linked_at_home, decide_with, find_possible_profile_read,
 };
 use bailiwick_core::routing::{
@@ -48,9 +48,9 @@ pub(crate) const NO_ROOM: &str = "too many requests are under way";
 const UNREAD_BYTES_MAX: usize = 256 << 20;
 /// One peer may have this many bodies on their way at once, or an eighth of all if that is more.
 const PEER_BODIES_MIN: usize = 64;
-/// A request waits at most this long for the quota of its server key.
+/// A request waits at most this long for the quota of its API key.
 const QUOTA_WAIT_MAX: Duration = Duration::from_secs(1);
-/// The longest wait for the nodes to tell a new server key. It is enough to try three of them.
+/// The longest wait for the nodes to tell a new API key. It is enough to try three of them.
 const KEY_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// A new router waits this long for a lease before it is ready without one. Nodes that start need a few seconds.
@@ -323,7 +323,7 @@ impl RouterState {
     fn choose_route(&self, admitted: &mut AdmittedRequest) -> Result<(), Rejection> {
         let view = self.cluster_view.current();
         let class = admitted.operation.route_class();
-        let law = resolve_law(&view, admitted, (self.clock)());
+        let law = resolve_policy(&view, admitted, (self.clock)());
         if matches!(class, RouteClass::Events | RouteClass::UserData)
             && view.lease_left(admitted.started_at).is_none()
             && !self.can_buffer_here(admitted, &law)
@@ -340,7 +340,7 @@ impl RouterState {
         let home = home.filter(exists);
         admitted.home_edge = home.and_then(|home| self.find_edge(&view, home));
         let mut up = view.reachable_domains();
-        // INVARIANT: a server key never reaches a node or an edge of another domain.
+        // INVARIANT: an API key never reaches a node or an edge of another domain.
         if let Some((key, _)) = &admitted.server_key {
             let has_home = key.mode == KeyMode::ForUser || class == RouteClass::UserData;
             if let Some(home) = home.filter(|home| has_home && **home != key.domain) {
@@ -384,7 +384,7 @@ impl RouterState {
     }
 
     /// Returns true for events that belong to their user's home, if that is this domain.
-    fn can_buffer_here(&self, admitted: &AdmittedRequest, law: &ApplicableLaw) -> bool {
+    fn can_buffer_here(&self, admitted: &AdmittedRequest, law: &ApplicablePolicy) -> bool {
         let purpose = choose_purpose(admitted, admitted.operation.route_class(), law);
         matches!(purpose, RequestPurpose::Events { place: EventHome::Home })
             && law.home.domain.as_ref() == Some(&self.local_domain)
@@ -465,24 +465,24 @@ pub(crate) fn unreachable_failure() -> Failure {
 }
 
 /// Resolves the law for a user's home and the request's location. For an anonymous request, the location is the home.
-fn resolve_law(
+fn resolve_policy(
     view: &ClusterView,
     admitted: &AdmittedRequest,
     now: UnixMillis,
-) -> Arc<ApplicableLaw> {
+) -> Arc<ApplicablePolicy> {
     let home = admitted.verified.as_ref().map_or(&admitted.location, |verified| &verified.home);
     // No pack is in force on a date outside the calendar.
     let on = now.utc_date().unwrap_or(jiff::civil::Date::MIN);
     if admitted.operation.route_class() == RouteClass::Events {
         return view.resolve_last_known(home, &admitted.location, on);
     }
-    view.resolve_law(home, &admitted.location, on, admitted.started_at)
+    view.resolve_policy(home, &admitted.location, on, admitted.started_at)
 }
 
 fn choose_purpose(
     admitted: &AdmittedRequest,
     class: RouteClass,
-    law: &ApplicableLaw,
+    law: &ApplicablePolicy,
 ) -> RequestPurpose {
     let Some(verified) = &admitted.verified else {
         return match class {
@@ -528,7 +528,7 @@ fn best_case_facts(admitted: &AdmittedRequest, verified: &VerifiedToken) -> Requ
 /// The domains that may process the request, nearest first. Personal data may go only where both laws allow it.
 fn list_processor_domains(
     view: &ClusterView,
-    law: &ApplicableLaw,
+    law: &ApplicablePolicy,
     class: RouteClass,
 ) -> Vec<DomainId> {
     let may = |domain: &DomainId| {

@@ -108,7 +108,7 @@ class Bucket(OperatedCluster):
         refused = self.run_program(
             *verify, code=1, **BUCKET_ACCESS | {"AWS_SECRET_ACCESS_KEY": "wrong"}
         )
-        self.assertIn("the place of the backup refuses", refused)
+        self.assertIn("the backup location refuses", refused)
         self.assertIn(
             "answers",
             self.run_program(

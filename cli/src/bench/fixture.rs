@@ -181,7 +181,7 @@ async fn consent_and_collect_items(
     user_tokens: &[String],
     say: &mut impl FnMut(&str),
 ) -> Result<Vec<String>, BenchError> {
-    say(&format!("{} users consent and request a first slate", user_tokens.len()));
+    say(&format!("{} users consent and request their first recommendations", user_tokens.len()));
     let consent = v1::PutConsentRequest {
         consent: Some("granted".to_owned()),
         ..v1::PutConsentRequest::default()
@@ -196,7 +196,7 @@ async fn consent_and_collect_items(
         let slate: v1::RecommendResponse = client
             .post("/v1/recommendations", &build_recommend_request())
             .await
-            .map_err(preparation_error("a first slate"))?;
+            .map_err(preparation_error("the first recommendations"))?;
         items.extend(slate.items.into_iter().map(|item| item.item));
     }
     if items.is_empty() {

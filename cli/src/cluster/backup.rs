@@ -129,7 +129,7 @@ pub(crate) async fn restore_invited(
 ) -> Result<(), OperationError> {
     let loaded = load_config(config)?;
     match restore_node(&loaded, order).await {
-        Err(BackupError::Living(why)) => tracing::info!("nothing is restored: {why}"),
+        Err(BackupError::InUse(why)) => tracing::info!("nothing is restored: {why}"),
         restored => {
             for line in &restored? {
                 tracing::info!("{line}");

@@ -24,7 +24,7 @@ fn write_verdict(
     }
     verdict.problems.iter().try_for_each(|problem| writeln!(out, "NOT PROVEN: {problem}"))?;
     match (verdict.ok, is_self_test) {
-        (true, true) => writeln!(out, "All {} planted leaks were found.", hits.len()),
+        (true, true) => writeln!(out, "All {} injected leaks were found.", hits.len()),
         (true, false) => writeln!(out, "No domain has a trace of another's person."),
         _ => Ok(()),
     }

@@ -70,10 +70,10 @@ impl TokenClaims {
             age_assurance: claims.age_assurance(child.is_some())?,
             scopes: claims.scopes()?,
             role: claims.read_role(),
-            issued_by: claims.issued_by()?,
+            issued_at_max: claims.issued_at_max()?,
             child,
             expires,
-            server_key: None,
+            api_key: None,
         };
         if !verified.may_speak_for(&verified.home) {
             return Err(TokenRefusal::Home);
@@ -109,7 +109,7 @@ impl ClaimReader<'_> {
 
     /// Returns the end of the second of `iat`. Bailiwick's own tokens tell the millisecond, so that an erasure can tell
     /// the token before it from the one after it.
-    fn issued_by(&self) -> ClaimResult<Option<UnixMillis>> {
+    fn issued_at_max(&self) -> ClaimResult<Option<UnixMillis>> {
         let Some(seconds) = self.get_unix_seconds("iat")? else { return Ok(None) };
         let end = UnixMillis(seconds.cast_signed().saturating_mul(1000)).plus_ms(999);
         let exact = self.claims.get("iat_ms").and_then(Value::as_i64).map(UnixMillis);

@@ -1,4 +1,4 @@
-//! Bearer tokens, server keys and OpenID logins.
+//! Bearer tokens, API keys and OpenID logins.
 //!
 //! Router and node verify a token in the same way, and neither trusts the other's result.
 //!
@@ -85,11 +85,11 @@ pub struct VerifiedToken {
     /// The child that the holder speaks for. Only tokens with [`TokenScope::Guardian`] have one.
     pub child: Option<Subject>,
     /// The latest time at which the token can have been issued, if it says so.
-    pub issued_by: Option<UnixMillis>,
+    pub issued_at_max: Option<UnixMillis>,
     /// The time when the token expires.
     pub expires: UnixMillis,
-    /// The server key that stands behind the request, if one does.
-    pub server_key: Option<KeyUse>,
+    /// The API key that authenticated the request, if any.
+    pub api_key: Option<KeyUse>,
 }
 
 /// A registered client app.
@@ -211,10 +211,10 @@ pub enum TokenRefusal {
     /// The client app is not registered.
     #[error("the token's client (azp) is not registered")]
     Client,
-    /// No domain has this server key.
+    /// No domain has this API key.
     #[error("the API key is not known; `bailiwick key create` makes one")]
     UnknownServerKey,
-    /// The server key was revoked, and with it the tokens that it has minted.
+    /// The API key was revoked, and with it the tokens that it has minted.
     #[error("the API key was revoked")]
     RevokedServerKey,
     /// The token has expired.
@@ -232,7 +232,7 @@ pub enum TokenRefusal {
 }
 
 impl TokenRefusal {
-    /// Returns the failure of a request with a server key. `to_field` names the header or field that stands for a claim.
+    /// Returns the failure of a request with an API key. `to_field` names the header or field that stands for a claim.
     pub fn to_key_failure(self, to_field: impl Fn(&str) -> String) -> Failure {
         let (field, problem) = match self {
             Self::Missing { claim } => (to_field(claim), "is missing".to_owned()),

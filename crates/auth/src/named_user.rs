@@ -1,4 +1,4 @@
-//! The headers with which a server key names its user.
+//! The headers with which an API key names its user.
 
 use bailiwick_proto::edge::NamedUser;
 use bailiwick_proto::failure::Failure;

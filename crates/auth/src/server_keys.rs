@@ -40,7 +40,7 @@ const DOMAIN_TOKEN_LIFE_S: i64 = 900;
 const MISSING_VALUES: [&str; 7] =
     ["undefined", "null", "NULL", "None", "nil", "NaN", "[object Object]"];
 
-/// The part that a server key has in a request.
+/// The part that an API key has in a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeyUse {
     /// The key's domain. It speaks only for the users who live there.
@@ -71,7 +71,7 @@ impl KeyUse {
     }
 }
 
-/// The way in which a server key takes part in a request.
+/// The way in which an API key takes part in a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum KeyMode {
     /// The request has the key, and names a user.
@@ -82,12 +82,12 @@ pub enum KeyMode {
     Minted,
 }
 
-/// Returns whether a bearer's text has the form of a server key.
+/// Returns whether a bearer's text has the form of an API key.
 pub fn is_server_key(bearer: &str) -> bool {
     bearer.starts_with(KEY_PREFIX)
 }
 
-/// Returns the failure of a request that only a server key may send.
+/// Returns the failure of a request that only an API key may send.
 pub fn refuse_without_key() -> Failure {
     Failure::new(ErrorKind::Refused, "this needs an API key; `bailiwick key create` makes one")
 }
@@ -214,8 +214,8 @@ impl KnownServerKey {
         let has_scope = |scope| self.rules.default_scopes.contains(&scope);
         let can_correct_facts =
             !name.is_empty() && (has_scope(TokenScope::Events) || has_scope(TokenScope::Person));
-        let server_key = Some(KeyUse { domain, name, quota, mode, can_correct_facts });
-        Ok(VerifiedToken { server_key, ..claims.check(&self.rules, now)? })
+        let api_key = Some(KeyUse { domain, name, quota, mode, can_correct_facts });
+        Ok(VerifiedToken { api_key, ..claims.check(&self.rules, now)? })
     }
 
     /// Other domains take such a token too, so it has no scope beyond a user's, whatever its domain has signed.
@@ -255,7 +255,7 @@ impl fmt::Debug for ServerKeyTable {
 }
 
 impl TokenVerifier {
-    /// Replaces the server keys, unless they have this version already.
+    /// Replaces the API keys, unless they have this version already.
     pub fn adopt_server_keys(
         &self,
         version: u64,
@@ -296,7 +296,7 @@ impl TokenVerifier {
                 .is_ok_and(|token| self.find_minter(&token.claims).is_err())
     }
 
-    /// Verifies a server key and the user that it names. Without a user, the home is `location`, unless one is named.
+    /// Verifies an API key and the user that it names. Without a user, the home is `location`, unless one is named.
     ///
     /// # Errors
     /// [`TokenRefusal`], for [`TokenRefusal::to_key_failure`].
@@ -384,7 +384,7 @@ mod tests {
             ..Default::default()
         };
         let named = verifier.verify_server_key(&key, &ann, &"US".parse().unwrap(), NOW).unwrap();
-        assert_eq!(named.server_key.as_ref().unwrap().domain.as_str(), "eu");
+        assert_eq!(named.api_key.as_ref().unwrap().domain.as_str(), "eu");
         let nobody = NamedUser { sub: Some("undefined".into()), ..ann.clone() };
         let refusal = verifier.verify_server_key(&key, &nobody, &named.home, NOW).unwrap_err();
         assert!(refusal.to_string().contains("leave it out"), "{refusal}");
@@ -397,7 +397,7 @@ mod tests {
             (&named.issuer, &named.subject, "DE")
         );
         assert_eq!(minted.scopes, [TokenScope::Events].into());
-        assert_eq!(minted.issued_by, Some(NOW));
+        assert_eq!(minted.issued_at_max, Some(NOW));
         assert_eq!(verifier.verify(&mint(&thief), NOW), Err(TokenRefusal::Signature));
         assert_eq!(
             verifier.verify(&mint(&pair), NOW.plus_ms(3_700_000)),

@@ -130,7 +130,7 @@ impl TokenSettings {
         self.service.unwrap_or(Service::General)
     }
 
-    /// Fills in the issuer, the app and the kind of service of a new server key, where they are empty.
+    /// Fills in the issuer, the app and the kind of service of a new API key, where they are empty.
     ///
     /// # Errors
     /// The mend, if the app is not registered, or has another kind of service.

@@ -165,7 +165,7 @@ fn a_guardian_has_the_childs_controls_and_no_others() {
     let guardian = json!({"child": "kim", "scope": "guardian"});
     for (method, rule) in ACCESS_RULES {
         let is_control = method.starts_with("Person/");
-        // The node then mints for a server key alone.
+        // The node then mints for an API key alone.
         let is_minting = method == "Tokens/Create";
         let expected =
             is_control || is_minting || matches!(rule, AccessRule::Token | AccessRule::Public);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bailiwick_core::ids::{DomainId, Jurisdiction, NodeId, UnixMillis};
 use bailiwick_core::policy::{PackSet, Suspension};
 use bailiwick_proto::peer::LedgerHead;
-use bailiwick_proto::store::control_row::Row;
+use bailiwick_proto::store::control_record::Row;
 use bailiwick_proto::store::statement_body::Content;
 use bailiwick_proto::store::{DomainStatement, LedgerEntry, StatementBody};
 use jiff::civil::Date;

@@ -49,7 +49,7 @@ pub enum LedgerRefusal {
     SelfApproval,
     #[error("{what} belongs to domain {owner}")]
     ForeignProperty { what: String, owner: DomainId },
-    #[error("no domain owns {0}; claim the place first")]
+    #[error("no domain owns {0}; claim the jurisdiction first")]
     UnownedPlace(Jurisdiction),
 
     #[error("the draft's state is `{found}`, and this step needs `{needed}`")]
@@ -58,7 +58,7 @@ pub enum LedgerRefusal {
     TooFewApprovals { found: usize, needed: usize },
     #[error("{pack} has had version {highest}; give the new one a higher number")]
     OlderVersion { pack: Jurisdiction, highest: u32 },
-    #[error("the law has changed since this draft was written; write a new one")]
+    #[error("the policies have changed since this draft was written; write a new one")]
     Outdated,
     #[error("users_groups is {found}, and the domain has {fixed}: set it to {fixed}")]
     OtherGroupCount { found: u32, fixed: u32 },

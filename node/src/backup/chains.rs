@@ -79,7 +79,7 @@ impl BackupWriter {
                 && applied.leader_id.term < chain.last_term + TERM_JUMP
             {
                 return Err(BackupError::other(format!(
-                    "it is ahead of {}: restore it, or name another place",
+                    "it is ahead of {}: restore it, or name another backup location",
                     group.id()
                 )));
             }

@@ -248,7 +248,7 @@ impl BackupWriter {
             ));
         }
         let cluster_id = self.parts.control.view().cluster_id;
-        let control = self.store.find_either_manifest(&GroupId::Control.to_string()).await?;
+        let control = self.store.read_manifest_or_spare(&GroupId::Control.to_string()).await?;
         if control.is_some_and(|manifest| manifest.cluster_id != cluster_id) {
             return Err(BackupError::other_cluster());
         }

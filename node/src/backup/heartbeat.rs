@@ -167,7 +167,7 @@ impl BackupStore {
     /// Returns the last time at which a node of the domain has written the backup, if any has.
     pub(super) async fn read_last_write(&self) -> Result<Option<UnixMillis>, BackupError> {
         let control = GroupId::Control;
-        match self.find_either_manifest(&control.to_string()).await? {
+        match self.read_manifest_or_spare(&control.to_string()).await? {
             Some(manifest) => Ok(Some(self.read_recovery_time(&control, &manifest).await?)),
             None => Ok(None),
         }

@@ -36,7 +36,7 @@ use bailiwick_proto::failure::Failure;
 pub(crate) use self::claim::mark_as_original;
 pub use self::claim::{find_copy_kind, is_new_copy, is_trial, mark_as_copy};
 pub use self::reader::BackupReader;
-pub use self::restore::{RestoreRefusal, check_empty, restore_node, restore_node_as};
+pub use self::restore::{RestoreRejection, check_empty, restore_node, restore_node_as};
 pub(crate) use self::store::BackupStore;
 pub(crate) use self::writer::{BackupRound, BackupWriter};
 
@@ -85,7 +85,7 @@ pub struct BackupSettings {
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
     /// The folder or the bucket refuses.
-    #[error("the place of the backup refuses: {0}; {remedy}", remedy = advise_on_refusal(.0))]
+    #[error("the backup location refuses: {0}; {remedy}", remedy = advise_on_refusal(.0))]
     Refused(String),
     /// The place can't be opened, for example because a variable is missing.
     #[error("{0}")]
@@ -108,10 +108,10 @@ pub enum BackupError {
     WrongKey(String),
     /// A restore would overwrite data, or found a second domain beside the first.
     #[error("{0}")]
-    Living(String),
+    InUse(String),
     /// A restore needs other flags or keys.
     #[error(transparent)]
-    Restore(#[from] RestoreRefusal),
+    Restore(#[from] RestoreRejection),
     /// A file or a folder of the node can't be used.
     #[error("could not {action} {path}: {source}")]
     Io {
@@ -186,7 +186,7 @@ impl BackupError {
 
     fn other_cluster() -> Self {
         Self::other(
-            "its place holds the backup of another cluster, or of this domain before it was lost: restore that one, or name another place",
+            "its location holds the backup of another cluster, or of this domain before it was lost: restore that one, or name another location",
         )
     }
 

@@ -112,13 +112,13 @@ impl BackupReader {
         Ok(UnlockedBackup::open(config, None).await?.reader)
     }
 
-    /// Lists the groups that have a folder. Fails if the place has no backup of this domain.
+    /// Lists the groups that have a folder. Fails if the backup location has no backup of this domain.
     pub(super) async fn list_stored_groups(&self) -> Result<Vec<GroupId>, BackupError> {
         let folders = self.store.list("").await?;
         let groups: Vec<_> = folders.iter().filter_map(|name| name.parse().ok()).collect();
         if groups.is_empty() {
             return Err(BackupError::other(
-                "the place has no backup of this domain: check `storage.backup`, or run `bailiwick backup now`",
+                "the backup location has no backup of this domain: check `storage.backup`, or run `bailiwick backup now`",
             ));
         }
         Ok(groups)

@@ -242,7 +242,7 @@ impl BackupStore {
     }
 
     /// Reads a group's manifest, or else its spare. All chains depend on it.
-    pub(super) async fn find_either_manifest(
+    pub(super) async fn read_manifest_or_spare(
         &self,
         group: &str,
     ) -> Result<Option<BackupManifest>, BackupError> {

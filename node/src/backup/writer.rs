@@ -322,7 +322,7 @@ impl BackupWriter {
         let place = self.settings.place.to_string();
         let was_seen = self.was_seen(group);
 
-        match self.store.find_either_manifest(&name).await {
+        match self.store.read_manifest_or_spare(&name).await {
             Ok(Some(manifest)) => {
                 self.note_seen(group).await?;
                 Ok(manifest)

@@ -150,7 +150,7 @@ impl ClusterKeyRing {
     }
 
     /// Returns the first success of `open`, or its last error. A secret counts until `grace_ms` after the next one came.
-    pub(crate) fn open_with<T, E>(
+    pub(crate) fn try_each_key<T, E>(
         &self,
         grace_ms: i64,
         open: impl Fn(&ClusterKeys) -> Result<T, E>,
@@ -167,6 +167,6 @@ impl ClusterKeyRing {
 
     /// Returns the first result of `open` with any secret. It is for values that a node has stored.
     pub(crate) fn open_stored<T>(&self, open: impl Fn(&ClusterKeys) -> Option<T>) -> Option<T> {
-        self.open_with(i64::MAX, |keys| open(keys).ok_or(())).ok()
+        self.try_each_key(i64::MAX, |keys| open(keys).ok_or(())).ok()
     }
 }

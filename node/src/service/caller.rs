@@ -28,15 +28,15 @@ pub(super) const PROBE_ISSUER: &str = "bailiwick-audit";
 #[derive(Clone)]
 pub(super) struct VerifiedCaller {
     /// `None` for an anonymous caller.
-    pub(super) verified: Option<VerifiedToken>,
-    /// The home and the age that a server key states for a guest.
+    pub(super) verified_token: Option<VerifiedToken>,
+    /// The home and the age that an API key states for a guest.
     pub(super) guest: Option<VerifiedToken>,
     /// False for an entry of a batch of lists. It comes from a mailing list, so nothing of it is stored.
     pub(super) is_present: bool,
     /// The token itself, to be shown to the user's home.
     pub(super) token: Option<String>,
-    /// The server key that came instead of a token. It never leaves this domain.
-    pub(super) server_key: Option<String>,
+    /// The API key that came instead of a token. It never leaves this domain.
+    pub(super) api_key: Option<String>,
     /// The kind of service of the calling app; `None` without a token or a key.
     pub(super) service: Option<Service>,
     /// False if no app would keep a consent receipt.
@@ -49,7 +49,7 @@ pub(super) struct VerifiedCaller {
     /// True if the router could not reach the user's home.
     pub(super) home_unreachable: bool,
     /// The time when the router received the request, by its clock; 0 if it does not say.
-    pub(super) asked_at: UnixMillis,
+    pub(super) requested_at: UnixMillis,
     /// That time, or this node's if it is earlier or the router states none.
     pub(super) stated_at: UnixMillis,
     /// The time at which the router stops waiting, if it says so.
@@ -57,8 +57,12 @@ pub(super) struct VerifiedCaller {
 }
 
 impl VerifiedCaller {
+    pub(super) fn is_anonymous(&self) -> bool {
+        self.verified_token.is_none()
+    }
+
     fn claims(&self) -> Option<&VerifiedToken> {
-        self.verified.as_ref().or(self.guest.as_ref())
+        self.verified_token.as_ref().or(self.guest.as_ref())
     }
 
     /// Returns the time for which the request can still wait for other nodes. The rest is for an answer without them.
@@ -83,33 +87,37 @@ impl VerifiedCaller {
 
     /// Returns whether the caller may raise a stored age or change a stored home.
     pub(super) fn can_correct_facts(&self) -> bool {
-        let key = self.verified.as_ref().and_then(|token| token.server_key.as_ref());
+        let key = self.verified_token.as_ref().and_then(|token| token.api_key.as_ref());
         self.is_present && key.is_none_or(|key| key.can_correct_facts)
     }
 
     /// Returns the claim that the caller's facts make about the user.
     pub(super) fn to_claim<'a>(&self, stated: &'a StoredRequestFacts) -> UserClaim<'a> {
-        if self.can_correct_facts() { UserClaim::Token(stated) } else { UserClaim::Hint(stated) }
+        if self.can_correct_facts() {
+            UserClaim::Token(stated)
+        } else {
+            UserClaim::RestrictOnly(stated)
+        }
     }
 
     /// The latest time at which the token can have been issued, if it says so.
-    pub(super) fn issued_by(&self) -> Option<UnixMillis> {
-        self.verified.as_ref()?.issued_by
+    pub(super) fn issued_at_max(&self) -> Option<UnixMillis> {
+        self.verified_token.as_ref()?.issued_at_max
     }
 
     /// The issuer and subject of the token; `None` for an anonymous caller.
     pub(super) fn user_identity(&self) -> Option<(&Issuer, &Subject)> {
-        self.verified.as_ref().map(|verified| (&verified.issuer, verified.user_subject()))
+        self.verified_token.as_ref().map(|verified| (&verified.issuer, verified.user_subject()))
     }
 
-    /// Returns `Full` for a server key and for staff. A token that a key has minted has only a user's scopes.
+    /// Returns `Full` for an API key and for staff. A token that a key has minted has only a user's scopes.
     pub(super) fn attribute_access(&self) -> AttributeAccess {
-        let mut scopes = self.verified.iter().flat_map(|token| &token.scopes);
+        let mut scopes = self.verified_token.iter().flat_map(|token| &token.scopes);
         let is_staff = scopes.any(|scope| {
             use TokenScope::{CatalogWrite, Import, ItemsWrite};
             scope.is_for_staff() || matches!(scope, CatalogWrite | ItemsWrite | Import)
         });
-        if is_staff || self.server_key.is_some() {
+        if is_staff || self.api_key.is_some() {
             AttributeAccess::Full
         } else {
             AttributeAccess::Public
@@ -117,7 +125,7 @@ impl VerifiedCaller {
     }
 
     pub(super) fn is_guest(&self) -> bool {
-        self.verified.as_ref().is_some_and(|token| token.role == TokenRole::Guest)
+        self.verified_token.as_ref().is_some_and(|token| token.role == TokenRole::Guest)
     }
 
     /// Returns whether this is a made-up person. Reports and the desk leave those out.
@@ -130,7 +138,7 @@ impl VerifiedCaller {
         if !self.wants_receipt {
             return None;
         }
-        let verified = self.verified.as_ref()?;
+        let verified = self.verified_token.as_ref()?;
         let digest = UserDigest::from_identity(&verified.issuer, verified.user_subject());
         Some((digest, &verified.app.azp))
     }
@@ -152,10 +160,10 @@ impl VerifiedCaller {
             stated_at: self.stated_at,
         };
         // Another device may still have a token from before a correction.
-        if let Some(issued_by) = self.issued_by()
+        if let Some(issued_at_max) = self.issued_at_max()
             && !facts.is_minor()
         {
-            facts.stated_at = facts.stated_at.min(issued_by);
+            facts.stated_at = facts.stated_at.min(issued_at_max);
         }
         facts
     }
@@ -170,11 +178,11 @@ impl VerifiedCaller {
     /// # Errors
     /// A failure of kind `unauthenticated` without a token.
     pub(super) fn require_token(&self) -> Result<&VerifiedToken, Failure> {
-        let missing = || match self.server_key {
+        let missing = || match self.api_key {
             Some(_) => Failure::invalid_field("x-user", "x-user is missing; it names the user"),
             None => Failure::new(ErrorKind::Unauthenticated, "a bearer token is needed"),
         };
-        self.verified.as_ref().ok_or_else(missing)
+        self.verified_token.as_ref().ok_or_else(missing)
     }
 
     /// Says who gave the caller a scope, for the proof of a command. All domains read it, so it names no user.
@@ -243,21 +251,21 @@ impl ServiceContext {
         self.require_open(self.domain())?;
         let mut caller = self.verify_caller(stated)?;
         let rule = AccessRule::of_method(method);
-        check_access(rule, caller.verified.as_ref())?;
-        caller.verified.iter().try_for_each(|token| token.role.check_method(method))?;
+        check_access(rule, caller.verified_token.as_ref())?;
+        caller.verified_token.iter().try_for_each(|token| token.role.check_method(method))?;
         if matches!(rule, AccessRule::Scoped(scopes) if scopes.iter().all(|scope| scope.is_for_staff()))
         {
             self.require_own_staff(caller.require_token()?)?;
         }
         let is_personal = method.starts_with("Person/");
-        let key = caller.verified.as_ref().and_then(|token| token.server_key.as_ref());
+        let key = caller.verified_token.as_ref().and_then(|token| token.api_key.as_ref());
         match key.map(|key| key.mode) {
             Some(KeyMode::Alone)
                 if is_personal
                     || method == "Tokens/Create"
                     || matches!(rule, AccessRule::Open(_)) =>
             {
-                caller.guest = caller.verified.take();
+                caller.guest = caller.verified_token.take();
             }
             // An erasure or a move shows other domains a token.
             Some(KeyMode::ForUser) if is_personal => {
@@ -289,8 +297,8 @@ impl ServiceContext {
         let location = Jurisdiction::new(caller.location)
             .map_err(|error| Failure::invalid_field("caller.location", error.to_string()))?;
         let mut token = caller.token;
-        let server_key = token.take_if(|bearer| is_server_key(bearer));
-        let verified = match &server_key {
+        let api_key = token.take_if(|bearer| is_server_key(bearer));
+        let verified = match &api_key {
             Some(key) => {
                 let user = caller.user.unwrap_or_default();
                 Some(self.verify_server_key(
@@ -309,13 +317,13 @@ impl ServiceContext {
             wants_receipt: true,
             guest: None,
             is_present: true,
-            verified,
+            verified_token: verified,
             token,
-            server_key,
+            api_key,
             location,
             gpc: if caller.gpc { GlobalPrivacyControl::Sent } else { GlobalPrivacyControl::Absent },
             home_unreachable: caller.home_unreachable,
-            asked_at: UnixMillis(caller.asked_ms),
+            requested_at: UnixMillis(caller.asked_ms),
             stated_at: match caller.asked_ms {
                 0 => self.now(),
                 asked_ms => self.now().min(UnixMillis(asked_ms)),
@@ -331,7 +339,7 @@ impl ServiceContext {
         user: &edge::NamedUser,
         place: Option<&str>,
     ) -> Result<VerifiedCaller, Failure> {
-        let key = backend.server_key.as_deref().ok_or_else(refuse_without_key)?;
+        let key = backend.api_key.as_deref().ok_or_else(refuse_without_key)?;
         let mut caller = backend.clone();
         if let Some(place) = place {
             let message = "jurisdiction is not a jurisdiction such as EU-DE";
@@ -341,7 +349,7 @@ impl ServiceContext {
 
         let to_field = |claim: &str| if claim == "sub" { "user" } else { claim }.to_owned();
         let verified = self.verify_server_key(key, user, &caller.location, to_field)?;
-        (caller.verified, caller.guest) = match user.sub {
+        (caller.verified_token, caller.guest) = match user.sub {
             Some(_) => (Some(verified), None),
             None => (None, Some(verified)),
         };
@@ -363,16 +371,16 @@ impl ServiceContext {
         let verified = self.verify_token(token, at)?;
         Ok(VerifiedCaller {
             service: Some(verified.app.service),
-            server_key: None,
+            api_key: None,
             wants_receipt: true,
             guest: None,
             is_present: true,
             location: verified.home.clone(),
-            verified: Some(verified),
+            verified_token: Some(verified),
             token: Some(token.to_owned()),
             gpc: GlobalPrivacyControl::Absent,
             home_unreachable: false,
-            asked_at: UnixMillis(0),
+            requested_at: UnixMillis(0),
             stated_at: self.now(),
             deadline: None,
         })

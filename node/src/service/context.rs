@@ -9,7 +9,7 @@ use bailiwick_base::clock::Clock;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, Jurisdiction, UnixMillis};
 use bailiwick_core::pinned::{LocalDomain, Pinned};
-use bailiwick_core::policy::{ApplicableLaw, Service};
+use bailiwick_core::policy::{ApplicablePolicy, Service};
 use bailiwick_net::ProcessIdentity;
 use bailiwick_node_cluster::policy::PolicyResolver;
 use bailiwick_node_users::crypto::EntropySource;
@@ -94,21 +94,21 @@ impl ServiceContext {
     }
 
     /// Returns the law between a home and a location, as this node last knew it. It tells whose users they are.
-    pub(super) fn resolve_law(
+    pub(super) fn resolve_policy(
         &self,
         home: &Jurisdiction,
         location: &Jurisdiction,
-    ) -> Arc<ApplicableLaw> {
+    ) -> Arc<ApplicablePolicy> {
         self.policy.resolve(home, location, self.now())
     }
 
     /// Returns the law by which data may be stored. Under STRICT they would be lost for a cut that ends.
-    pub(super) fn require_law(
+    pub(super) fn require_policy(
         &self,
         home: &Jurisdiction,
         location: &Jurisdiction,
-    ) -> Result<Arc<ApplicableLaw>, Failure> {
-        let known = self.resolve_law(home, location);
+    ) -> Result<Arc<ApplicablePolicy>, Failure> {
+        let known = self.resolve_policy(home, location);
         self.require_policy_lease()?;
         if Arc::ptr_eq(&known, &self.policy.apply_leases(&known, home, location)) {
             return Ok(known);

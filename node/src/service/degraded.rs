@@ -9,7 +9,7 @@ use prometheus_client::registry::Registry;
 #[derive(Clone, Copy)]
 pub(super) enum Degradation {
     /// A list could not use the profile at the user's home.
-    ListWithoutHome,
+    ResultWithoutHome,
     /// A visitor's events were sent back, or decided without the home.
     EventsWithoutHome,
     /// No leader confirmed a read of the catalog.
@@ -22,11 +22,12 @@ struct DegradationLabels {
 }
 
 impl Degradation {
-    const ALL: [Self; 3] = [Self::ListWithoutHome, Self::EventsWithoutHome, Self::UnconfirmedRead];
+    const ALL: [Self; 3] =
+        [Self::ResultWithoutHome, Self::EventsWithoutHome, Self::UnconfirmedRead];
 
     fn to_labels(self) -> DegradationLabels {
         let kind = match self {
-            Self::ListWithoutHome => "list_without_home",
+            Self::ResultWithoutHome => "list_without_home",
             Self::EventsWithoutHome => "events_without_home",
             Self::UnconfirmedRead => "unconfirmed_read",
         };

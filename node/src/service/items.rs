@@ -15,7 +15,7 @@ use bailiwick_proto::failure::{Failure, FailureCode};
 use bailiwick_proto::request_check::CheckedRequest as _;
 use bailiwick_proto::store::catalog_command::Change;
 use bailiwick_proto::store::{
-    CatalogCommand, CatalogOutcome, DeleteItem, HideItem, ItemRow, PatchItems, PutItems,
+    CatalogCommand, CatalogOutcome, DeleteItem, HideItem, PatchItems, PutItems, StoredItem,
 };
 use bailiwick_proto::v1;
 use bailiwick_proto::v1::items_server::Items;
@@ -244,13 +244,13 @@ impl CatalogService {
     }
 
     /// Leaks a user's key into the catalog, for the injected bug `TellAbroad`.
-    pub(super) async fn tell_abroad(
+    pub(super) async fn leak_user_key(
         &self,
         user: &bailiwick_node_users::crypto::UserKey,
     ) -> Result<(), Failure> {
         let key = data_encoding::HEXLOWER.encode(user.as_bytes());
         let item = v1::Item { item: format!("users-eu-{key}"), ..v1::Item::default() };
-        let rows = vec![catalog::record_to_row(validate::validate_item(item)?)];
+        let rows = vec![catalog::item_to_stored(validate::validate_item(item)?)];
         self.change_catalog(
             Change::PutItems(PutItems { items: rows }),
             &CatalogGrant::new("a planted bug"),
@@ -272,7 +272,7 @@ impl CatalogService {
         let rows = upload.check_lines(items, |item| {
             let record = validate::validate_item(item)?;
             self.check_barred_places(&record)?;
-            Ok((record.list_warnings().collect(), catalog::record_to_row(record)))
+            Ok((record.list_warnings().collect(), catalog::item_to_stored(record)))
         });
         if let Some(version) = rows.iter().map(log_version_needed).max() {
             self.catalog_group()?.require_log_version(version)?;
@@ -327,7 +327,7 @@ impl CatalogService {
 
     /// Refuses an item that is barred in an unknown place. The bar would have no effect.
     fn check_barred_places(&self, item: &ItemRecord) -> Result<(), Failure> {
-        let has_pack = |place| !self.context.resolve_law(place, place).jurisdiction_unknown;
+        let has_pack = |place| !self.context.resolve_policy(place, place).jurisdiction_unknown;
         match item.barred_in.iter().find(|place| !place.has_country_code() && !has_pack(place)) {
             None => Ok(()),
             Some(place) => {
@@ -403,7 +403,7 @@ fn explain_failed_write(group: &RaftGroup, error: GroupError) -> Failure {
     failure
 }
 
-fn list_changed_rows(change: &Change) -> Vec<&ItemRow> {
+fn list_changed_rows(change: &Change) -> Vec<&StoredItem> {
     match change {
         Change::PutItems(put) => put.items.iter().collect(),
         Change::PatchItems(change) => change.patches.iter().flat_map(|it| &it.values).collect(),
@@ -419,7 +419,7 @@ fn count_vector_values(change: &Change) -> usize {
     }
 }
 
-fn log_version_needed(row: &ItemRow) -> LogVersion {
+fn log_version_needed(row: &StoredItem) -> LogVersion {
     match row.sensitive.is_empty() {
         _ if !(row.skus.is_empty()
             && row.typed_attributes.is_empty()

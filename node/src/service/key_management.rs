@@ -1,4 +1,4 @@
-//! Lets a domain's staff make and revoke its server keys, as `bailiwick key` lets its operators.
+//! Lets a domain's staff make and revoke its API keys, as `bailiwick key` lets its operators.
 
 use std::time::Duration;
 
@@ -50,7 +50,7 @@ grpc_service!(
             let (secret, hash) = generate_server_key(self.cluster.context.domain())
                 .ok_or_else(|| Failure::broken("the system gives no random numbers"))?;
             // A key must not reach the users of another issuer through a new key.
-            let users_of = admin.server_key.as_ref().map(|_| admin.issuer.to_string());
+            let users_of = admin.api_key.as_ref().map(|_| admin.issuer.to_string());
             let key = v1::ServerKey {
                 name: request.name.clone(),
                 hash,
@@ -73,7 +73,7 @@ grpc_service!(
             let (caller, v1::RevokeServerKeyRequest { name }) =
                 self.cluster.context.accept(request)?;
             let admin = self.cluster.context.require_domain_admin(&caller)?;
-            if admin.server_key.as_ref().is_some_and(|own| own.name == name) {
+            if admin.api_key.as_ref().is_some_and(|own| own.name == name) {
                 let message = "you are using this key, so revoking it would lock you out; `bailiwick key revoke` can do it";
                 return Err(Failure::new(ErrorKind::Refused, message).into());
             }

@@ -58,7 +58,7 @@ impl UserAccess {
 
         let subject = DecisionSubject {
             operation: "recommend",
-            user: user.at_home.as_ref(),
+            user: user.home_record.as_ref(),
             home: caller.home(),
             location: &caller.location,
         };
@@ -150,7 +150,7 @@ fn read_pseudonym(user: &LocalUser) -> Option<Vec<u8>> {
 /// Returns the user's pseudonym, and caches it with the user's decrypted records. It can't become stale, because a
 /// new key rewrites those records, which evicts the user from the cache.
 fn cached_pseudonym(user: &UserContext) -> Option<Vec<u8>> {
-    let local_user = user.at_home.as_ref()?;
+    let local_user = user.home_record.as_ref()?;
     let Some(cached_user) = &user.cached_user else {
         return read_pseudonym(local_user);
     };

@@ -7,7 +7,7 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::report::TestGoal;
 use bailiwick_node_ranking::catalog::{FORMAT, read};
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::store::NamedRowRow;
+use bailiwick_proto::store::NamedRowRecord;
 use bailiwick_proto::store::catalog_command::Change;
 use bailiwick_proto::v1;
 use bailiwick_proto::v1::rows_server::Rows;
@@ -51,7 +51,7 @@ grpc_service!(
                 self.catalog_group()?.require_log_version(LogVersion::BUILT_IN_ROWS)?;
             }
             let definition = Some(v1::Row { name, is_unconfirmed: None, ..row });
-            let row = NamedRowRow { format: FORMAT, definition, changed_index: None };
+            let row = NamedRowRecord { format: FORMAT, definition, changed_index: None };
             let mut answer = self.change_row(&caller, Change::PutNamedRow(row)).await?;
             let named: BTreeSet<_> =
                 pins().flat_map(|pin| pin.with.iter().chain([&pin.item])).collect();

@@ -78,7 +78,7 @@ impl PeerCallHandler {
                 Ok(events.record_for(&caller, request, WritePath::Group).await?.encode_to_vec())
             }
             RecordEventsBatchRequest::METHOD => {
-                let answer = self.users.events.answer_batch(&caller, None, decode_call(request)?);
+                let answer = self.users.events.handle_batch(&caller, None, decode_call(request)?);
                 Ok(answer.await?.encode_to_vec())
             }
             _ => Err(Failure::invalid("this method is not forwarded")),

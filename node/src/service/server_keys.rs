@@ -25,7 +25,7 @@ impl ServiceContext {
         self.token_verifier.adopt_server_keys(ledger.fingerprint(), ledger.list_minters());
     }
 
-    /// Verifies the token of a provider, or one that a server key has minted, as of a time.
+    /// Verifies the token of a provider, or one that an API key has minted, as of a time.
     pub(super) fn verify_token(
         &self,
         token: &str,
@@ -46,7 +46,7 @@ impl ServiceContext {
         self.adopt_server_keys();
         let verified = self.token_verifier.verify_server_key(key, user, location, self.now());
         let verified = verified.map_err(|refusal| refusal.to_key_failure(to_field))?;
-        if verified.server_key.as_ref().is_none_or(|key| key.domain != *self.domain()) {
+        if verified.api_key.as_ref().is_none_or(|key| key.domain != *self.domain()) {
             return Err(Failure::new(ErrorKind::Refused, "the API key belongs to another domain"));
         }
         self.confine_to_domain(verified)
@@ -55,7 +55,7 @@ impl ServiceContext {
     /// A key writes its user's home itself. So in another domain, its token opens only the rows of users whose stored
     /// home is in the key's domain.
     fn confine_to_domain(&self, mut token: VerifiedToken) -> Result<VerifiedToken, Failure> {
-        let Some(key) = token.server_key.as_ref().filter(|key| key.mode != KeyMode::Alone) else {
+        let Some(key) = token.api_key.as_ref().filter(|key| key.mode != KeyMode::Alone) else {
             return Ok(token);
         };
         let law = self.policy.resolve_last_known(&token.home, &token.home, self.now());
@@ -70,7 +70,7 @@ impl ServiceContext {
         Ok(token)
     }
 
-    /// Mints a token for a user of this domain, without a server key.
+    /// Mints a token for a user of this domain, without an API key.
     pub(super) fn mint_own_token(&self, user: TokenUser<'_>, scope: &str) -> String {
         let sign = |input: &str| self.keys.signer.sign_token(input);
         mint_domain_token(self.domain(), user, scope, self.now(), sign)
@@ -99,7 +99,7 @@ grpc_service!(
             request: Request<v1::CreateTokenRequest>,
         ) -> RpcResult<v1::UserToken> {
             let (caller, request) = self.context.accept(request)?;
-            caller.server_key.as_ref().ok_or_else(refuse_without_key)?;
+            caller.api_key.as_ref().ok_or_else(refuse_without_key)?;
             let (scopes, life_s) = validate::validate_token_request(&request)?;
             let mut user = caller.require_token()?.clone();
             if !scopes.is_empty() {

@@ -9,7 +9,7 @@ use bailiwick_node_ranking::catalog::{FORMAT, read};
 use bailiwick_node_users::read::read_shop_history;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::users_command::Change;
-use bailiwick_proto::store::{PrivateAttributesRow, catalog_command};
+use bailiwick_proto::store::{PrivateAttributesRecord, catalog_command};
 use bailiwick_proto::v1;
 use bailiwick_proto::v1::shops_server::Shops;
 use bailiwick_proto::validate::{AttributeAccess, validate_shop};
@@ -125,7 +125,7 @@ impl CatalogService {
     ) -> Result<(), Failure> {
         let group = self.catalog_group()?;
         group.require_log_version(LogVersion::PRIVATE_ATTRIBUTES)?;
-        let row = PrivateAttributesRow { format: FORMAT, names };
+        let row = PrivateAttributesRecord { format: FORMAT, names };
         let change = catalog_command::Change::PutPrivateAttributes(row);
         let (committed, _) = self.change_catalog(change, grant).await?;
         group.wait_applied(committed.log_index, self.context.time_limits.write_timeout).await?;

@@ -8,7 +8,8 @@ use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_core::policy::Consent;
 use bailiwick_node_cluster::control::ControlState;
 use bailiwick_node_users::{
-    CommandTime, ConsentPatch, Datum, DatumFate, DeclaredInterests, KnownUser, PurposeSwitches,
+    CommandTime, ConsentPatch, DataDisposition, DataOrigin, DeclaredInterests, PurposeSwitches,
+    UserPrivacyState,
 };
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::SliceNoticeAnswer;
@@ -173,8 +174,8 @@ impl UserService {
                 change.notification,
                 caller.stated_at,
             ),
-            asked_at: caller.asked_at,
-            merged: None,
+            requested_at: caller.requested_at,
+            carried_times: None,
         };
         let user = if patch.has_permission() {
             self.users.require_local_user(caller).await?
@@ -182,7 +183,7 @@ impl UserService {
             self.users.require_stored_user(caller).await?
         };
         if patch.purposes != PurposeSwitches::default() {
-            user.shard.group.require_log_version(LogVersion::ROW_OWNERS)?;
+            user.shard.group.require_log_version(LogVersion::RECORD_OWNERS)?;
         }
         let reader = user.shard.group.reader();
         let builder = &user.shard.builder;
@@ -203,7 +204,7 @@ impl UserService {
         self.erasures.resume_nameless_erasure(caller, &user).await;
         // The refusal of a guest's account has overruled this choice.
         let guest = self.users.read_known(&user).ok().filter(|it| it.role() == UserRole::Guest);
-        let index = committed.log_index.max(guest.as_ref().map_or(0, KnownUser::revision));
+        let index = committed.log_index.max(guest.as_ref().map_or(0, UserPrivacyState::revision));
         let consent = guest.map_or(consent, |known| known.to_consent());
         Ok(self.consent_to_proto(caller, &user, consent, Some(index)))
     }
@@ -263,8 +264,10 @@ impl UserService {
         let set = validate::validate_interests(request)?;
         let user = self.users.require_local_user(caller).await?;
         self.users.ensure_fresh(&user).await?;
-        let datum = Datum::from_request(caller.issued_by());
-        if self.users.read_known(&user)?.judge(datum).fate == DatumFate::Ownerless {
+        let datum = DataOrigin::from_request(caller.issued_at_max());
+        if self.users.read_known(&user)?.check_access(datum).disposition
+            == DataDisposition::AggregateOnly
+        {
             let message = "this token is from before the user's erasure; get a new one";
             return Err(Failure::new(ErrorKind::Refused, message));
         }
@@ -275,7 +278,8 @@ impl UserService {
         };
         let reader = user.shard.group.reader();
         let builder = &user.shard.builder;
-        let when = || CommandTime { asked_at: caller.asked_at, proposed_at: self.context.now() };
+        let when =
+            || CommandTime { requested_at: caller.requested_at, proposed_at: self.context.now() };
         let build = || builder.put_interests(reader, &user.key, &interests, when());
         let (committed, _) = self.users.propose_with_retry(&user.shard, &build).await?;
         self.users.note_token_of_change(caller, &user).await;
@@ -322,7 +326,8 @@ impl UserService {
 
 /// Checks that parental consent comes with a guardian's token. A child can't give it.
 fn require_guardian(caller: &VerifiedCaller, consent: Option<Consent>) -> Result<(), Failure> {
-    let is_guardian = caller.verified.as_ref().is_some_and(|verified| verified.child.is_some());
+    let is_guardian =
+        caller.verified_token.as_ref().is_some_and(|verified| verified.child.is_some());
     if is_guardian || consent != Some(Consent::Parental) {
         return Ok(());
     }

@@ -10,7 +10,7 @@ use bailiwick_node_cluster::replication::{
     CommittedCommand, GroupError, LEADER_TRANSFER_POLL_INTERVAL, LEADER_TRANSFER_WAIT_MAX,
     RaftGroup, forward_command, require_log_version,
 };
-use bailiwick_node_users::KnownUser;
+use bailiwick_node_users::UserPrivacyState;
 use bailiwick_node_users::crypto::UserKey;
 use bailiwick_node_users::read::{RecordReader, prefix_to_end, touch_records};
 use bailiwick_proto::failure::Failure;
@@ -41,7 +41,7 @@ pub struct GroupAccess {
     /// `None` until the first fetch.
     last_fetch: Mutex<Option<FetchFacts>>,
     /// The choices and facts of `user` as they were last read, with the log index of that time.
-    last_known: Mutex<Option<(u64, Arc<KnownUser>)>>,
+    last_known: Mutex<Option<(u64, Arc<UserPrivacyState>)>>,
 }
 
 #[derive(Clone)]
@@ -84,11 +84,11 @@ impl GroupAccess {
     }
 
     /// Returns what `read` has last found about a user, unless the group has applied a command since.
-    pub(crate) fn cached_known_user(
+    pub(crate) fn cached_privacy_state(
         &self,
         user: &UserKey,
-        read: impl FnOnce() -> Result<KnownUser, Failure>,
-    ) -> Result<Arc<KnownUser>, Failure> {
+        read: impl FnOnce() -> Result<UserPrivacyState, Failure>,
+    ) -> Result<Arc<UserPrivacyState>, Failure> {
         if self.user.as_ref() != Some(user) {
             return read().map(Arc::new);
         }

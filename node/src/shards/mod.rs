@@ -9,10 +9,10 @@
 //! that no holder takes goes this way too.
 
 mod access;
+mod cached_users;
 mod command_queue;
 mod forwarding;
 mod holder_calls;
-mod open_users;
 mod shop;
 
 use std::sync::Arc;
@@ -27,10 +27,10 @@ use futures::future::try_join_all;
 use tokio::sync::Semaphore;
 
 pub use self::access::GroupAccess;
+pub(crate) use self::cached_users::{CachedUser, CachedUsers};
 pub(crate) use self::command_queue::CommandQueue;
 pub(crate) use self::forwarding::{ForwardOutcome, answer_forwarded};
 pub(crate) use self::holder_calls::{HolderClient, answer_rows};
-pub(crate) use self::open_users::{OpenUser, OpenUsers};
 use bailiwick_node_cluster::replication::{CommittedCommand, GroupError, RaftGroups};
 use bailiwick_node_users as users;
 use bailiwick_node_users::crypto::{DomainSecret, PersonId, UserKey};
@@ -69,7 +69,7 @@ pub struct UserShards {
     pub(crate) groups: RaftGroups,
     /// By the group's number.
     pub(crate) parts: Vec<ShardParts>,
-    pub(crate) open_users: Arc<OpenUsers>,
+    pub(crate) cached_users: Arc<CachedUsers>,
     /// The domain's shop as this node last read it.
     pub(crate) last_shop: parking_lot::Mutex<Option<users::read::StoredShop>>,
 }
@@ -140,7 +140,7 @@ impl UserShards {
 
     /// Returns the bytes of the users whose records this node keeps open.
     pub fn count_open_bytes(&self) -> usize {
-        self.open_users.count_bytes()
+        self.cached_users.count_bytes()
     }
 
     /// Returns all shards.

@@ -62,7 +62,7 @@ impl NodeComponents {
             revisions: Arc::clone(&self.revisions),
             buffer: Arc::clone(&self.event_buffer),
             unsent_counts: Default::default(),
-            steering: Default::default(),
+            traffic_allocation: Default::default(),
             offload,
             clock_monitor: self.new_clock_monitor(),
             catalog: Arc::clone(&self.catalog),
@@ -416,7 +416,7 @@ impl StartContext<'_> {
             secret,
             groups: groups.clone(),
             parts,
-            open_users: Arc::clone(&derived.open_users),
+            cached_users: Arc::clone(&derived.cached_users),
             last_shop: Default::default(),
         }
     }

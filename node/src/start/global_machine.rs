@@ -51,11 +51,11 @@ impl GlobalViews {
 #[cfg(test)]
 mod tests {
     use bailiwick_ledger::{DomainSigner, SigningKey};
-    use bailiwick_node_ranking::catalog::domain_keys::{ROWS_PER_PAGE, find_key_domain};
-    use bailiwick_node_ranking::catalog::{FORMAT, read, read_item, record_to_row};
+    use bailiwick_node_ranking::catalog::domain_keys::{RECORDS_PER_PAGE, find_key_domain};
+    use bailiwick_node_ranking::catalog::{FORMAT, item_to_stored, read, read_item};
     use bailiwick_proto::store::catalog_command::Change;
     use bailiwick_proto::store::{
-        CatalogCommand, CatalogOutcome, DeleteItem, PrivateAttributesRow, PutItems,
+        CatalogCommand, CatalogOutcome, DeleteItem, PrivateAttributesRecord, PutItems,
     };
     use bailiwick_proto::v1;
     use bailiwick_proto::validate::{AttributeAccess, validate_item};
@@ -89,7 +89,7 @@ mod tests {
         }
 
         fn put_items(&mut self, items: impl IntoIterator<Item = v1::Item>) {
-            let to_row = |item| record_to_row(validate_item(item).unwrap());
+            let to_row = |item| item_to_stored(validate_item(item).unwrap());
             let items: Vec<_> = items.into_iter().map(to_row).collect();
             let count = u32::try_from(items.len()).unwrap();
             assert_eq!(self.apply(Change::PutItems(PutItems { items })).changed, count);
@@ -137,7 +137,7 @@ mod tests {
     #[test]
     fn a_restore_to_an_earlier_time_exposes_no_attribute() {
         let keep_private = |name: &str| {
-            Change::PutPrivateAttributes(PrivateAttributesRow {
+            Change::PutPrivateAttributes(PrivateAttributesRecord {
                 format: FORMAT,
                 names: vec![name.into()],
             })
@@ -174,7 +174,7 @@ mod tests {
         replica.rows.log_version = LogVersion::RELEASE_0_3;
         assert!(replica.is_obeyed("us", 2) && replica.is_obeyed("eu", 1));
         // They fill more than one page, and sort before the key of `us`.
-        let boots = (0..=ROWS_PER_PAGE / 64).map(|boot| {
+        let boots = (0..=RECORDS_PER_PAGE / 64).map(|boot| {
             let skus = (0..64).map(|size| format!("boot-{boot}-{size}")).collect();
             v1::Item { skus, ..item_with_skus(&format!("boot-{boot}"), &[]) }
         });

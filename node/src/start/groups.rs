@@ -96,7 +96,7 @@ pub(super) struct DerivedViews {
     pub(super) refusals: Arc<RefusalCounters>,
     pub(super) gate: Arc<MessageGate>,
     pub(super) users: Vec<(Arc<RecordCipher>, Arc<ItemPopularity>)>,
-    pub(super) open_users: Arc<crate::shards::OpenUsers>,
+    pub(super) cached_users: Arc<crate::shards::CachedUsers>,
 }
 
 impl StartContext<'_> {
@@ -182,7 +182,7 @@ impl StartContext<'_> {
             clock,
         );
         Ok(DerivedViews {
-            open_users: Arc::default(),
+            cached_users: Arc::default(),
             control,
             refusals,
             gate: Arc::new(gate),

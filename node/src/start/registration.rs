@@ -21,7 +21,7 @@ use bailiwick_proto::failure::{CodedFailure, Failure, FailureCode};
 use bailiwick_proto::store::control_command::Change;
 use bailiwick_proto::store::statement_body::Content;
 use bailiwick_proto::store::{
-    FirstStaff, LineageRow, PutDomain, PutPack, RegisterNode, SetClusterVersion,
+    FirstStaff, LineageRecord, PutDomain, PutPack, RegisterNode, SetClusterVersion,
 };
 use bailiwick_raft::types::LogVersion;
 use sha2::{Digest as _, Sha256};
@@ -296,7 +296,7 @@ impl NodeRegistrar {
             match self.state_if_new(Content::FirstStaff(first)).await {
                 Ok(()) => return,
                 Err(failure) => {
-                    tracing::error!(%failure, "the places of {OWNERS_FILE} are not claimed")
+                    tracing::error!(%failure, "the jurisdictions of {OWNERS_FILE} are not claimed")
                 }
             }
         }
@@ -340,7 +340,7 @@ impl NodeRegistrar {
     }
 }
 
-fn find_lineage(group: &RaftGroup) -> Result<Option<LineageRow>, UserReadError> {
+fn find_lineage(group: &RaftGroup) -> Result<Option<LineageRecord>, UserReadError> {
     read_lineage(&group.reader().clone().into())
 }
 

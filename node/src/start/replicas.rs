@@ -81,10 +81,10 @@ impl ReplicaHost {
         self: &Arc<Self>,
         id: GroupId,
     ) -> Result<OpenedGroup, StartError> {
-        let DerivedViews { control, catalog, refusals, open_users, .. } = self.derived.clone();
+        let DerivedViews { control, catalog, refusals, cached_users, .. } = self.derived.clone();
         let machine = match self.find_users_views(&id) {
             Some((cipher, popularity)) => {
-                Arc::new(UsersMachine::new(cipher, popularity).with_cache(open_users))
+                Arc::new(UsersMachine::new(cipher, popularity).with_cache(cached_users))
             }
             None => GlobalViews { control, catalog, refusals }.build_machine(&id, None),
         };
@@ -191,7 +191,7 @@ impl ReplicaHost {
     /// Deletes what an ended incarnation has left. A start does it again, since a kill may have cut it short.
     pub(super) async fn delete_files(self: &Arc<Self>, id: &GroupId) -> Result<(), StartError> {
         self.find_users_views(id).inspect(|(_, popularity)| popularity.clear());
-        self.derived.open_users.forget_all();
+        self.derived.cached_users.forget_all();
         let check = build_membership_check(id.clone(), self.environment.log_version);
         GroupLog::new(self.log.clone(), id.clone(), check).remove_group().await?;
         let id = id.clone();

@@ -92,8 +92,8 @@ impl NodeCore {
         tasks.spawn_cancellable("address book", refresh_peer_directory(Arc::clone(parts)));
         tasks.spawn_cancellable("buffer", maintain_event_buffer(Arc::clone(&services.events)));
         tasks.spawn_cancellable("tallies", Arc::clone(&services.events).maintain_counts());
-        let steering = Arc::clone(&services.events).maintain_steering(config.ranking);
-        tasks.spawn_cancellable("steering", steering);
+        let traffic_allocation = Arc::clone(&services.events).maintain_steering(config.ranking);
+        tasks.spawn_cancellable("steering", traffic_allocation);
         let learning = || Arc::clone(&parts.learning);
         tasks.spawn_cancellable("model", maintain_served_model(learning()));
         tasks.spawn_cancellable("lists", maintain_lists(learning()));

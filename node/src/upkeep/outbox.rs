@@ -7,12 +7,12 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bailiwick_base::injected_bug;
-use bailiwick_node_users::build_choices_row;
+use bailiwick_node_users::build_choices_record;
 use bailiwick_node_users::read::{
     OutboxPage, list_erasures, list_merged_users, read_last_scan, read_outbox_page,
 };
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::store::OutboxRow;
+use bailiwick_proto::store::OutboxRecord;
 use futures::FutureExt as _;
 use tokio::time::{Instant, sleep};
 
@@ -56,7 +56,7 @@ struct OutboxRound {
 }
 
 impl OutboxRound {
-    fn is_due(&self, row: &OutboxRow, age_ms: u64) -> bool {
+    fn is_due(&self, row: &OutboxRecord, age_ms: u64) -> bool {
         match &row.domain {
             _ if injected_bug!(NoOutbox) => false,
             Some(domain) => {
@@ -125,7 +125,7 @@ impl Upkeep {
     async fn send_rows(
         &self,
         shard: &UserShard,
-        rows: &[OutboxRow],
+        rows: &[OutboxRecord],
         round: &mut OutboxRound,
     ) -> Result<(), Failure> {
         let now = self.now();
@@ -171,7 +171,7 @@ impl Upkeep {
         while let Some(last) = users.last().copied() {
             self.parts
                 .users
-                .queue_rows(shard, users.iter().map(build_choices_row).collect())
+                .queue_rows(shard, users.iter().map(build_choices_record).collect())
                 .await?;
             users = list_merged_users(shard.group.reader(), Some(last))?;
         }

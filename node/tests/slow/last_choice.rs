@@ -332,8 +332,8 @@ async fn a_node_whose_clock_is_behind_refuses_no_erasure_for_good() {
     let erase = |asked_ms| users.erase(request(anna(asked_ms), v1::EraseRequest {}));
     let choice = v1::PutConsentRequest { consent: Some("granted".into()), ..Default::default() };
     users.put_consent(request(anna(chosen_ms), choice)).await.unwrap();
-    let too_late = erase(chosen_ms - 1).await.unwrap_err().code();
-    assert_ne!(too_late, tonic::Code::Unavailable);
+    let superseded = erase(chosen_ms - 1).await.unwrap_err().code();
+    assert_ne!(superseded, tonic::Code::Unavailable);
 
     world.set_clocks_back(lag);
     let refusal = erase(chosen_ms + 1).await.unwrap_err();

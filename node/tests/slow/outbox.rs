@@ -12,7 +12,7 @@ use bailiwick_node_users::{
     CommandOutcome, ConsentPatch, GUESTS_MAX, UserErasure, UserRecord, read,
 };
 use bailiwick_proto::store::users_command::Change;
-use bailiwick_proto::store::{MergedRow, OutboxChange, OutboxRow, UserRole, UsersCommand};
+use bailiwick_proto::store::{MergedRecord, OutboxChange, OutboxRecord, UserRole, UsersCommand};
 use bailiwick_proto::v1;
 use bailiwick_proto::v1::events_server::Events as _;
 use bailiwick_proto::v1::person_server::Person as _;
@@ -51,7 +51,7 @@ fn has_withdrawn(world: &TestCluster, node: &str, name: &str) -> bool {
     read_record(world, node, name).is_some_and(|it| it.known.to_consent().consent == "withdrawn")
 }
 
-fn list_waiting(world: &TestCluster) -> Vec<OutboxRow> {
+fn list_waiting(world: &TestCluster) -> Vec<OutboxRecord> {
     let shards = world.components(US).users.shards().list();
     let rows =
         shards.iter().flat_map(|it| read::read_outbox_page(it.group.reader(), None).unwrap().rows);
@@ -232,7 +232,7 @@ async fn a_full_outbox_outlasts_its_leader_and_a_month_and_may_be_sent_twice() {
 }
 
 /// Puts delivered rows back, as a restore does. They must take nothing from people who have returned since.
-async fn check_second_delivery(world: &TestCluster, backup: Vec<OutboxRow>) {
+async fn check_second_delivery(world: &TestCluster, backup: Vec<OutboxRecord>) {
     let returned = ["emigrant", "mover", "traveler-0"];
     for name in returned {
         world.put_person(name, HOMES[0], &["b".into()]).await;
@@ -334,7 +334,7 @@ async fn check_delayed_block(world: &mut TestCluster) {
     .await;
 }
 
-async fn link(world: &TestCluster, name: &str, row: MergedRow) {
+async fn link(world: &TestCluster, name: &str, row: MergedRecord) {
     let (key, shard) = locate(world, US, name);
     let command =
         shard.builder.record_merge(shard.group.reader(), &key, row, world.clock()().into());
@@ -346,13 +346,14 @@ async fn a_refusal_whose_request_broke_off_and_an_erasure_reach_1000_guests() {
     let world = TestCluster::with_one_node().await;
     let mut guests: Vec<_> = (0..GUESTS_MAX).map(|number| format!("guest-{number}")).collect();
     let (account, shard) = locate(&world, US, "anna");
-    let to_account = MergedRow { account: Some(account.as_bytes().into()), ..Default::default() };
+    let to_account =
+        MergedRecord { account: Some(account.as_bytes().into()), ..Default::default() };
     for names in guests.chunks(50) {
         join_all(names.iter().map(|name| link(&world, name, to_account.clone()))).await;
     }
     until("no guest's own row is left", || list_waiting(&world).is_empty()).await;
     let keys = guests.iter().map(|name| locate(&world, US, name).0.as_bytes().into());
-    link(&world, "anna", MergedRow { guests: keys.collect(), ..Default::default() }).await;
+    link(&world, "anna", MergedRecord { guests: keys.collect(), ..Default::default() }).await;
 
     // One more guest displaces the oldest that has nothing of its own.
     send_event(&world, "guest-0", US, build_event("like")).await;
@@ -382,7 +383,7 @@ async fn a_guest_s_refusal_expires_only_while_its_account_lists_it() {
     choose(&world, "anna", "withdrawn").await;
     until("the refusal is delivered", || list_waiting(&world).is_empty()).await;
     let dropped_guest = Some(locate(&world, US, "detached").0.as_bytes().into());
-    link(&world, "anna", MergedRow { dropped_guest, ..Default::default() }).await;
+    link(&world, "anna", MergedRecord { dropped_guest, ..Default::default() }).await;
 
     pass_days(&world, 800).await;
     world.services(US).operator.upkeep.expire(ScanOrder::NowByThisClock).await.unwrap();

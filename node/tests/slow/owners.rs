@@ -6,7 +6,7 @@ use std::time::Duration;
 use bailiwick_core::policy::{AgeAssurance, AgeBand, GlobalPrivacyControl, Service};
 use bailiwick_node_users::event_buffer::BufferedBatch;
 use bailiwick_node_users::{CommandOutcome, CountingPolicy, StoredRequestFacts, UserEvent};
-use bailiwick_proto::store::EventRow;
+use bailiwick_proto::store::EventRecord;
 use bailiwick_proto::v1;
 use bailiwick_proto::v1::person_server::Person as _;
 
@@ -29,7 +29,7 @@ fn build_facts(world: &TestCluster, location: &str) -> StoredRequestFacts {
 
 fn build_event(world: &TestCluster, kind: &str, item: &str) -> UserEvent {
     let at_ms = world.clock()().0;
-    let row = EventRow {
+    let row = EventRecord {
         id: item.into(),
         item: item.into(),
         kind: kind.into(),
@@ -101,8 +101,8 @@ fn hold_back(world: &TestCluster, name: &str, item: &str) -> BufferedBatch {
     let batch = BufferedBatch {
         user_key: world.user_key(US, name, "us"),
         received_at: now,
-        asked_at: now,
-        issued_by: None,
+        requested_at: now,
+        issued_at_max: None,
         is_from_backend: false,
         sender_reach: Default::default(),
         name: None,

@@ -9,7 +9,7 @@ use bailiwick_core::policy::{
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AnswerMeaning {
     /// The user has not decided.
-    Open,
+    Unanswered,
     /// The user allows more than the law does by itself.
     Permits,
     /// The user objects.
@@ -47,7 +47,7 @@ impl AnswerTimes {
 /// The answer to one of the three questions that a user is asked.
 pub trait UserAnswer: Copy {
     /// The value of an open question.
-    const OPEN: Self;
+    const UNANSWERED: Self;
 
     /// Returns the meaning.
     fn meaning(self) -> AnswerMeaning;
@@ -55,16 +55,16 @@ pub trait UserAnswer: Copy {
     /// Returns the answer, or an open one instead of a permission.
     #[must_use]
     fn without_permission(self) -> Self {
-        if self.meaning() == AnswerMeaning::Permits { Self::OPEN } else { self }
+        if self.meaning() == AnswerMeaning::Permits { Self::UNANSWERED } else { self }
     }
 }
 
 impl UserAnswer for Consent {
-    const OPEN: Self = Self::None;
+    const UNANSWERED: Self = Self::None;
 
     fn meaning(self) -> AnswerMeaning {
         match self {
-            Self::None => AnswerMeaning::Open,
+            Self::None => AnswerMeaning::Unanswered,
             Self::Granted | Self::Parental => AnswerMeaning::Permits,
             Self::Refused | Self::Withdrawn => AnswerMeaning::Refuses,
         }
@@ -72,11 +72,11 @@ impl UserAnswer for Consent {
 }
 
 impl UserAnswer for Sensitive {
-    const OPEN: Self = Self::Unset;
+    const UNANSWERED: Self = Self::Unset;
 
     fn meaning(self) -> AnswerMeaning {
         match self {
-            Self::NotApplicable | Self::Unset => AnswerMeaning::Open,
+            Self::NotApplicable | Self::Unset => AnswerMeaning::Unanswered,
             Self::Yes => AnswerMeaning::Permits,
             Self::No => AnswerMeaning::Refuses,
         }
@@ -84,11 +84,11 @@ impl UserAnswer for Sensitive {
 }
 
 impl UserAnswer for Toggle {
-    const OPEN: Self = Self::Unset;
+    const UNANSWERED: Self = Self::Unset;
 
     fn meaning(self) -> AnswerMeaning {
         match self {
-            Self::Unset => AnswerMeaning::Open,
+            Self::Unset => AnswerMeaning::Unanswered,
             Self::On => AnswerMeaning::Permits,
             Self::Off => AnswerMeaning::Refuses,
         }

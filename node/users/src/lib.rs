@@ -52,18 +52,18 @@ pub use commands::builder::{
 pub use commands::checks::check_command;
 pub use commands::links::GUESTS_MAX;
 pub use commands::orders::BuyerCensus;
-pub use commands::outbox::{build_choices_row, build_erasure_row};
+pub use commands::outbox::{build_choices_record, build_erasure_record};
 pub use commands::restored_part::AppliedPart;
 pub use last_choice::{
-    BEFORE_ANY_CHOICE, ChoicesInForce, Datum, DatumFate, DatumSource, DatumVerdict, KnownUser,
-    PurposeSwitches, RecordChange, UserClaim, is_younger,
+    AccessVerdict, BEFORE_ANY_CHOICE, ChoicesInForce, DataDisposition, DataOrigin, DataSource,
+    PurposeSwitches, RecordChange, UserClaim, UserPrivacyState, is_younger,
 };
 pub use machine::{UserCache, UsersMachine};
 pub use read::{
     BlockedItem, ErasureProgress, ProfileEntry, TrainingProfile, UserProfile, UserReadError,
     UserRecord,
 };
-pub use records::consent::{ConsentPatch, ConsentState, DeclaredInterests};
+pub use records::consent::{CarriedTimes, ConsentPatch, DeclaredInterests, PrivacyChoices};
 pub use records::counters::{CountingPolicy, PlayWeighting};
 pub use records::event::{EventKind, UserEvent, check_events};
 pub use records::facts::StoredRequestFacts;
@@ -72,5 +72,7 @@ pub use records::outcome::{CommandOutcome, CommandRefusal};
 pub use records::record_cipher::{NotUsersGroupError, RecordCipher};
 pub use records::schema;
 pub use records::tally::{ReportChanges, StoredTally, TallyPeriod};
-pub use records::tally::{census_to_row, counts_to_change, label_to_cells, label_to_revenue_cells};
+pub use records::tally::{
+    census_to_record, counts_to_change, label_to_cells, label_to_revenue_cells,
+};
 pub use release::{CountRelease, ItemPopularity, ListedItem, UnlinkedOrder, release_popular_items};

@@ -23,8 +23,8 @@ use bailiwick_core::ids::{DomainId, IdError, ItemId, UnixMillis};
 use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::{ParseEnumError, RequestFacts};
 use bailiwick_proto::store::{
-    self, InterestsRow, KeyRow, LineageRow, MergedRow, ProfileRow, SaltRow, SlicesRow,
-    TombstoneRow, UserRole, WrappedKey,
+    self, InterestsRecord, KeyRecord, LineageRecord, MergedRecord, ProfileRecord, SaltRecord,
+    SlicesRecord, TombstoneRecord, UserRole, WrappedKey,
 };
 use bailiwick_proto::validate::EventKindSet;
 use bailiwick_raft::store::StoreError;
@@ -54,7 +54,7 @@ pub use self::tallies::{
     StoredExposure, read_census, read_exposure, read_revenue, read_tallies, read_test_state,
 };
 use self::user_reader::UserReader;
-use super::records::consent::{ConsentState, DeclaredInterests};
+use super::records::consent::{DeclaredInterests, PrivacyChoices};
 use super::records::event::EventKind;
 use super::records::facts::StoredRequestFacts;
 use super::records::head::HeadDetail;
@@ -63,10 +63,10 @@ use super::records::profile::last_purchase_ms;
 use super::records::record_cipher::{RecordCipher, decode_record};
 use super::records::schema::{UsersRecordKind, VersionedRecord};
 use super::records::tombstone::{
-    ErasureRecord, tombstone_key, tombstone_to_choices, tombstone_to_times,
+    OpenTombstone, tombstone_key, tombstone_to_choices, tombstone_to_times,
 };
 use crate::crypto::{SealError, UserKey};
-use crate::{Datum, DatumFate, DatumSource, KnownUser};
+use crate::{DataDisposition, DataOrigin, DataSource, UserPrivacyState};
 
 /// The number of records read at once.
 const RECORDS_PER_PAGE: usize = 1024;
@@ -174,7 +174,7 @@ pub struct BlockedItem {
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct UserRecord {
     /// The choices, the facts and the last erasure.
-    pub known: KnownUser,
+    pub known: UserPrivacyState,
     /// Declared interests.
     pub interests: DeclaredInterests,
     /// The time at which they were declared. Releases up to 0.4 didn't store it.
@@ -210,7 +210,7 @@ impl UserRecord {
         }
 
         // Only later permissions are hidden, because a later refusal applies to the account too.
-        if !self.is_visible_to_account(self.known.choices.asked_at) {
+        if !self.is_visible_to_account(self.known.choices.requested_at) {
             visible.known.choices.end_permissions();
         }
         // Slices have no timestamp, so any of them could be too recent.
@@ -219,7 +219,8 @@ impl UserRecord {
     }
 
     fn is_visible_to_account(&self, at: UnixMillis) -> bool {
-        self.known.judge(Datum { at, source: DatumSource::AccountExport }).fate == DatumFate::Kept
+        self.known.check_access(DataOrigin { at, source: DataSource::AccountExport }).disposition
+            == DataDisposition::Kept
     }
 }
 
@@ -227,7 +228,7 @@ impl UserRecord {
 #[derive(Debug, Clone, PartialEq)]
 pub struct TrainingProfile {
     /// Consent and switches.
-    pub consent: ConsentState,
+    pub consent: PrivacyChoices,
     /// The facts that the app last sent about the user.
     pub facts: StoredRequestFacts,
     /// The user's opinions and behavior.
@@ -301,7 +302,7 @@ pub fn read_known_user(
     reader: &RecordReader,
     cipher: &RecordCipher,
     user: &UserKey,
-) -> Result<Pinned<KnownUser>, UserReadError> {
+) -> Result<Pinned<UserPrivacyState>, UserReadError> {
     let tombstone = read_any_tombstone(reader, user)?;
     let records = UserReader::open(reader, cipher, user, HeadDetail::Choices)?;
     let known = build_known_user(cipher, user, tombstone, records.as_ref())?;
@@ -312,13 +313,13 @@ pub fn read_known_user(
 fn build_known_user(
     cipher: &RecordCipher,
     user: &UserKey,
-    tombstone: Option<TombstoneRow>,
+    tombstone: Option<TombstoneRecord>,
     records: Option<&UserReader<'_>>,
-) -> Result<KnownUser, UserReadError> {
+) -> Result<UserPrivacyState, UserReadError> {
     let mut known = tombstone.as_ref().map(tombstone_to_times).unwrap_or_default();
     let tombstone = tombstone.unwrap_or_default();
 
-    let mut link = MergedRow::default();
+    let mut link = MergedRecord::default();
     if let Some(records) = records {
         known.has_records = true;
         known.role = records.head.role;
@@ -385,7 +386,7 @@ pub fn read_erased_at(
 fn read_tombstone(
     reader: &RecordReader,
     user: &UserKey,
-) -> Result<Option<TombstoneRow>, UserReadError> {
+) -> Result<Option<TombstoneRecord>, UserReadError> {
     Ok(read_any_tombstone(reader, user)?.filter(|tombstone| tombstone.life != 0))
 }
 
@@ -393,7 +394,7 @@ fn read_tombstone(
 fn read_any_tombstone(
     reader: &RecordReader,
     user: &UserKey,
-) -> Result<Option<TombstoneRow>, UserReadError> {
+) -> Result<Option<TombstoneRecord>, UserReadError> {
     read_plain(reader, &tombstone_key(user))
 }
 
@@ -436,8 +437,8 @@ pub fn read_user(
         return Ok(Pinned::new(cipher.home().clone(), data));
     };
 
-    let slices: SlicesRow = records.read_record(UsersRecordKind::Slices)?.unwrap_or_default();
-    let interests: InterestsRow =
+    let slices: SlicesRecord = records.read_record(UsersRecordKind::Slices)?.unwrap_or_default();
+    let interests: InterestsRecord =
         records.read_record(UsersRecordKind::Interests)?.unwrap_or_default();
     let data = UserRecord {
         known,
@@ -475,7 +476,7 @@ pub fn touch_records(reader: &RecordReader, user: Option<&UserKey>) {
 
     // A user from before log version 10 has separate records in place of a head.
     if let Ok(Some(value)) = key_record
-        && decode_record::<KeyRow>(&value).is_ok_and(|key| key.head.is_none())
+        && decode_record::<KeyRecord>(&value).is_ok_and(|key| key.head.is_none())
     {
         for kind in [UsersRecordKind::Consent, UsersRecordKind::Facts, UsersRecordKind::Profile] {
             let _ = reader.get(&kind.user_record_key(user));
@@ -486,7 +487,7 @@ pub fn touch_records(reader: &RecordReader, user: Option<&UserKey>) {
 }
 
 /// Reads which shard this one was split from. Returns `None` unless a restore has split the domain's shards.
-pub fn read_lineage(reader: &RecordReader) -> Result<Option<LineageRow>, UserReadError> {
+pub fn read_lineage(reader: &RecordReader) -> Result<Option<LineageRecord>, UserReadError> {
     read_plain(reader, &UsersRecordKind::Lineage.prefix())
 }
 
@@ -507,9 +508,9 @@ pub(super) fn read_erasure_record(
     cipher: &RecordCipher,
     user: &UserKey,
     now: UnixMillis,
-) -> Result<ErasureRecord, UserReadError> {
+) -> Result<OpenTombstone, UserReadError> {
     let tombstone = read_any_tombstone(reader, user)?;
-    Ok(ErasureRecord::from_record(cipher, user, tombstone, now)?)
+    Ok(OpenTombstone::from_record(cipher, user, tombstone, now)?)
 }
 
 /// Reads all records under a prefix.
@@ -537,14 +538,14 @@ fn scan_after(
 }
 
 /// Reads the newest day with a salt, and its wrapped salt.
-pub(super) fn read_salt(reader: &RecordReader) -> Result<Option<SaltRow>, UserReadError> {
+pub(super) fn read_salt(reader: &RecordReader) -> Result<Option<SaltRecord>, UserReadError> {
     read_plain(reader, &UsersRecordKind::Salt.prefix())
 }
 
-impl TryFrom<ProfileRow> for UserProfile {
+impl TryFrom<ProfileRecord> for UserProfile {
     type Error = IdError;
 
-    fn try_from(stored: ProfileRow) -> Result<Self, IdError> {
+    fn try_from(stored: ProfileRecord) -> Result<Self, IdError> {
         let older_items = stored.older.into_iter().map(ItemId::new).collect::<Result<_, _>>()?;
 
         let mut showings = Vec::with_capacity(stored.showings.len());

@@ -9,7 +9,7 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::hash::sha256_of;
 use bailiwick_core::ids::{ItemId, Jurisdiction, UnixMillis};
 use bailiwick_core::pinned::{LocalDomain, PinnedError};
-use bailiwick_core::policy::{ADULT_AGE, ApplicableLaw, EventPlacement, decide_with};
+use bailiwick_core::policy::{ADULT_AGE, ApplicablePolicy, EventPlacement, decide_with};
 use bailiwick_core::rng::CounterRng;
 use bailiwick_learning::{
     InteractionMatrix, ItemNumbering, LearningError, Purchase, TimedHistory, TrainingOptions,
@@ -58,7 +58,7 @@ impl TrainingDataError {
 /// A pack can bound what sums reveal about a user. Then `total_epsilon`, which all sums together reveal, must be
 /// within the bound. `None` means that the sums have no noise and reveal more than any bound allows.
 pub fn may_train_on(
-    law: &ApplicableLaw,
+    law: &ApplicablePolicy,
     person: &TrainingProfile,
     local_domain: &LocalDomain,
     total_epsilon: Option<f64>,

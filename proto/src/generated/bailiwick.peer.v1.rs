@@ -450,7 +450,7 @@ pub struct Handover {
     /// The user's id at the former home, if the release has named another for the new one.
     #[prost(string, optional, tag = "20")]
     pub former_id: ::core::option::Option<::prost::alloc::string::String>,
-    /// As in bailiwick.store.v1.SlicesRow.
+    /// As in bailiwick.store.v1.SlicesRecord.
     #[prost(bytes = "vec", repeated, tag = "21")]
     pub former_selves: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
 }
@@ -503,7 +503,7 @@ pub struct InstructionAnswer {
 /// A page of a user's history, for the new home. The first one has the interests and the profile.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HistoryPage {
-    /// Each is a bailiwick.store.v1.EventRow.
+    /// Each is a bailiwick.store.v1.EventRecord.
     #[prost(bytes = "vec", repeated, tag = "1")]
     pub events: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
     #[prost(string, repeated, tag = "2")]
@@ -594,7 +594,7 @@ pub struct NewId {
     #[prost(string, tag = "2")]
     pub id: ::prost::alloc::string::String,
 }
-/// Undos and unblocks, each a bailiwick.store.v1.EventRow. They go only where the pack of the user's home reaches.
+/// Undos and unblocks, each a bailiwick.store.v1.EventRecord. They go only where the pack of the user's home reaches.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Retractions {
     #[prost(bytes = "vec", repeated, tag = "1")]

@@ -331,14 +331,14 @@ pub struct SetClusterVersion {
     pub cluster_id: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ControlRow {
+pub struct ControlRecord {
     #[prost(uint32, tag = "1")]
     pub format: u32,
-    #[prost(oneof = "control_row::Row", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10")]
-    pub row: ::core::option::Option<control_row::Row>,
+    #[prost(oneof = "control_record::Row", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10")]
+    pub row: ::core::option::Option<control_record::Row>,
 }
-/// Nested message and enum types in `ControlRow`.
-pub mod control_row {
+/// Nested message and enum types in `ControlRecord`.
+pub mod control_record {
     #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Row {
         #[prost(message, tag = "2")]
@@ -924,16 +924,16 @@ pub mod catalog_command {
         #[prost(message, tag = "8")]
         PatchItems(super::PatchItems),
         #[prost(message, tag = "9")]
-        PutNamedRow(super::NamedRowRow),
+        PutNamedRow(super::NamedRowRecord),
         #[prost(string, tag = "10")]
         DeleteNamedRow(::prost::alloc::string::String),
         /// From log version 14 on.
         #[prost(message, tag = "11")]
-        PutPrivateAttributes(super::PrivateAttributesRow),
+        PutPrivateAttributes(super::PrivateAttributesRecord),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct PrivateAttributesRow {
+pub struct PrivateAttributesRecord {
     #[prost(uint32, tag = "1")]
     pub format: u32,
     #[prost(string, repeated, tag = "2")]
@@ -948,7 +948,7 @@ pub struct PatchItems {
 pub struct ItemPatch {
     /// The id and the new values. All attributes are in `typed_attributes`.
     #[prost(message, optional, tag = "1")]
-    pub values: ::core::option::Option<ItemRow>,
+    pub values: ::core::option::Option<StoredItem>,
     /// The fields that change, by their names in `bailiwick.v1.Item`. Attributes and the states of SKUs are merged.
     #[prost(string, repeated, tag = "2")]
     pub fields: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
@@ -957,7 +957,7 @@ pub struct ItemPatch {
 }
 /// A row of recommendations that the operator has defined.
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct NamedRowRow {
+pub struct NamedRowRecord {
     #[prost(uint32, tag = "1")]
     pub format: u32,
     #[prost(message, optional, tag = "2")]
@@ -968,7 +968,7 @@ pub struct NamedRowRow {
 }
 /// The item that a SKU or a former id belongs to.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SkuOwnerRow {
+pub struct SkuOwnerRecord {
     #[prost(uint32, tag = "1")]
     pub format: u32,
     #[prost(string, tag = "2")]
@@ -1017,7 +1017,7 @@ pub struct GenerationManifest {
     pub length: u64,
     /// The vector space of the items.
     #[prost(message, optional, tag = "4")]
-    pub space: ::core::option::Option<SpaceRow>,
+    pub space: ::core::option::Option<SpaceRecord>,
     /// The number of items in the file.
     #[prost(uint64, tag = "5")]
     pub rows: u64,
@@ -1037,7 +1037,7 @@ pub struct GenerationItems {
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PutItems {
     #[prost(message, repeated, tag = "1")]
-    pub items: ::prost::alloc::vec::Vec<ItemRow>,
+    pub items: ::prost::alloc::vec::Vec<StoredItem>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeleteItem {
@@ -1045,7 +1045,7 @@ pub struct DeleteItem {
     pub item: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ItemRow {
+pub struct StoredItem {
     #[prost(uint32, tag = "1")]
     pub format: u32,
     #[prost(string, tag = "2")]
@@ -1179,7 +1179,7 @@ pub struct SharedCommands {
 }
 /// A part of the domain's shop: the texts of one language, or all other fields.
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ShopRow {
+pub struct ShopRecord {
     #[prost(uint32, tag = "1")]
     pub format: u32,
     #[prost(message, optional, tag = "2")]
@@ -1219,11 +1219,11 @@ pub struct CaseChange {
     pub id: ::prost::alloc::vec::Vec<u8>,
     /// From log version 13 on, a change without a row deletes the case and its complaint.
     #[prost(message, optional, tag = "3")]
-    pub row: ::core::option::Option<CaseRow>,
+    pub row: ::core::option::Option<CaseRecord>,
 }
 /// The record of a request or a complaint. It outlives an erasure, so it holds nothing that the user wrote.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct CaseRow {
+pub struct CaseRecord {
     #[prost(uint32, tag = "1")]
     pub format: u32,
     #[prost(string, tag = "2")]
@@ -1257,7 +1257,7 @@ pub struct CaseRemarks {
 }
 /// A complaint, or as a change without a text, only its answer.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ComplaintRow {
+pub struct ComplaintRecord {
     #[prost(uint32, tag = "1")]
     pub format: u32,
     #[prost(bytes = "vec", tag = "2")]
@@ -1286,7 +1286,7 @@ pub struct LogHead {
 }
 /// All heads of one file. The row without a file's name only has the latest `expires_ms` of the deleted rows.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct LogHeadRow {
+pub struct LogHeadRecord {
     #[prost(uint32, tag = "1")]
     pub format: u32,
     #[prost(uint32, repeated, tag = "2")]
@@ -1306,7 +1306,7 @@ pub struct LogHeadRow {
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CensusChange {
     #[prost(message, repeated, tag = "1")]
-    pub cells: ::prost::alloc::vec::Vec<CensusRow>,
+    pub cells: ::prost::alloc::vec::Vec<CensusRecord>,
 }
 /// The name of a cell. Each list has exactly one, and so has each answer.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1328,7 +1328,7 @@ pub struct CensusLabel {
     pub ages: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct CensusRow {
+pub struct CensusRecord {
     #[prost(uint32, tag = "1")]
     pub format: u32,
     #[prost(message, optional, tag = "2")]
@@ -1364,7 +1364,7 @@ pub struct Expire {
     /// True for the last command of a scan. It deletes the marks of past days, and notes its time.
     #[prost(bool, tag = "5")]
     pub ends_scan: bool,
-    /// For the ScanRow.
+    /// For the ScanRecord.
     #[prost(int64, tag = "6")]
     pub holds_until_ms: i64,
     /// This field and the next exist from log version 12 on.
@@ -1376,10 +1376,10 @@ pub struct Expire {
     /// From log version 13 on.
     #[prost(message, repeated, tag = "9")]
     pub renewals: ::prost::alloc::vec::Vec<KeyRenewal>,
-    /// For the ScanRow, from log version 14 on.
+    /// For the ScanRecord, from log version 14 on.
     #[prost(bool, tag = "12")]
     pub has_queued_links: bool,
-    /// For the ScanRow, from log version 16 on.
+    /// For the ScanRecord, from log version 16 on.
     #[prost(bool, tag = "13")]
     pub has_checked_links: bool,
 }
@@ -1409,7 +1409,7 @@ pub struct DropSlice {
 }
 /// The times in which the group had a profile that is gone without an erasure. It names no user.
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct DeparturesRow {
+pub struct DeparturesRecord {
     #[prost(uint32, tag = "1")]
     pub format: u32,
     /// They don't overlap. The oldest is first.
@@ -1448,7 +1448,7 @@ pub struct ExpireUser {
 }
 /// The time at which the group's last scan ended.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ScanRow {
+pub struct ScanRecord {
     #[prost(uint32, tag = "1")]
     pub format: u32,
     #[prost(int64, tag = "2")]
@@ -1539,7 +1539,7 @@ pub struct ErasePerson {
 /// The way by which an erasure has come, and where it must go on.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ErasureDelivery {
-    /// A UserName. Without it, that of the MergedRow counts.
+    /// A UserName. Without it, that of the MergedRecord counts.
     #[prost(message, optional, tag = "1")]
     pub name: ::core::option::Option<Sealed>,
     /// The domains that may be former homes. Those with a slice are asked anyway.
@@ -1557,7 +1557,7 @@ pub struct ErasureDelivery {
 }
 /// A message that must reach another id, group or domain. The row stays until it is answered.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct OutboxRow {
+pub struct OutboxRecord {
     #[prost(uint32, tag = "1")]
     pub format: u32,
     /// The user whom it is about.
@@ -1579,11 +1579,11 @@ pub struct OutboxRow {
     /// True for a notice that names items. An erasure of its user deletes it.
     #[prost(bool, tag = "12")]
     pub has_items: bool,
-    #[prost(oneof = "outbox_row::Message", tags = "8, 9, 10, 11, 13")]
-    pub message: ::core::option::Option<outbox_row::Message>,
+    #[prost(oneof = "outbox_record::Message", tags = "8, 9, 10, 11, 13")]
+    pub message: ::core::option::Option<outbox_record::Message>,
 }
-/// Nested message and enum types in `OutboxRow`.
-pub mod outbox_row {
+/// Nested message and enum types in `OutboxRecord`.
+pub mod outbox_record {
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
     pub enum Message {
         #[prost(message, tag = "8")]
@@ -1636,7 +1636,7 @@ pub struct SharedWord {}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct OutboxChange {
     #[prost(message, repeated, tag = "1")]
-    pub queued: ::prost::alloc::vec::Vec<OutboxRow>,
+    pub queued: ::prost::alloc::vec::Vec<OutboxRecord>,
     #[prost(message, repeated, tag = "2")]
     pub answers: ::prost::alloc::vec::Vec<OutboxAnswer>,
 }
@@ -1706,17 +1706,17 @@ pub mod person_body {
         #[prost(message, tag = "1")]
         Consent(super::ConsentChange),
         #[prost(message, tag = "2")]
-        Interests(super::InterestsRow),
+        Interests(super::InterestsRecord),
         #[prost(message, tag = "3")]
         Events(super::LinkedEvents),
         #[prost(message, tag = "4")]
         Slice(super::SliceNote),
         /// From log version 11 on. It adds to the user's row.
         #[prost(message, tag = "5")]
-        Merged(super::MergedRow),
+        Merged(super::MergedRecord),
         /// From log version 12 on.
         #[prost(message, tag = "6")]
-        Complaint(super::ComplaintRow),
+        Complaint(super::ComplaintRecord),
         /// From log version 14 on.
         #[prost(message, tag = "7")]
         Profile(super::MovingProfile),
@@ -1742,7 +1742,7 @@ pub struct MovingProfile {
     pub entries: ::prost::alloc::vec::Vec<Interaction>,
     #[prost(message, repeated, tag = "2")]
     pub follows: ::prost::alloc::vec::Vec<Interaction>,
-    /// The items of `ProfileRow.older`, as views.
+    /// The items of `ProfileRecord.older`, as views.
     #[prost(message, repeated, tag = "3")]
     pub older: ::prost::alloc::vec::Vec<Interaction>,
     /// The time up to which the source has forgotten the user's history.
@@ -1780,7 +1780,7 @@ pub struct ConsentChange {
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct LinkedEvents {
     #[prost(message, repeated, tag = "1")]
-    pub events: ::prost::alloc::vec::Vec<EventRow>,
+    pub events: ::prost::alloc::vec::Vec<EventRecord>,
     /// The facts from which the storage of the events was decided.
     #[prost(message, optional, tag = "2")]
     pub facts: ::core::option::Option<DecisionFacts>,
@@ -1793,7 +1793,7 @@ pub struct LinkedEvents {
 }
 /// The app's latest facts about the user. They decide whether the user's data may train models.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct FactsRow {
+pub struct FactsRecord {
     #[prost(uint32, tag = "1")]
     pub format: u32,
     #[prost(message, optional, tag = "2")]
@@ -1806,10 +1806,10 @@ pub struct SliceNote {
     /// From log version 13 on: true if the domain has no slice, but is the user's new home.
     #[prost(bool, tag = "2")]
     pub is_new_home: bool,
-    /// From log version 15 on, for the SlicesRow.
+    /// From log version 15 on, for the SlicesRecord.
     #[prost(message, optional, tag = "3")]
     pub name: ::core::option::Option<Sealed>,
-    /// This field and the next exist from log version 16 on, for the SlicesRow. With `former_selves`, the domain is no slice.
+    /// This field and the next exist from log version 16 on, for the SlicesRecord. With `former_selves`, the domain is no slice.
     #[prost(int64, optional, tag = "4")]
     pub released_ms: ::core::option::Option<i64>,
     #[prost(bytes = "vec", repeated, tag = "5")]
@@ -1840,7 +1840,7 @@ pub struct AggregateBody {
     #[prost(message, repeated, tag = "3")]
     pub revenue: ::prost::alloc::vec::Vec<RevenueChange>,
     #[prost(message, repeated, tag = "4")]
-    pub census: ::prost::alloc::vec::Vec<CensusRow>,
+    pub census: ::prost::alloc::vec::Vec<CensusRecord>,
     /// From log version 14 on.
     #[prost(message, optional, tag = "5")]
     pub baskets: ::core::option::Option<BasketChange>,
@@ -1850,7 +1850,7 @@ pub struct AggregateBody {
     #[prost(message, repeated, tag = "7")]
     pub exposures: ::prost::alloc::vec::Vec<ExposureChange>,
     #[prost(message, repeated, tag = "8")]
-    pub test_states: ::prost::alloc::vec::Vec<TestStateRow>,
+    pub test_states: ::prost::alloc::vec::Vec<TestStateRecord>,
 }
 /// The part of a command that only baskets need.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1874,7 +1874,7 @@ pub struct BasketChange {
     pub counters_to_delete: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct BasketKeyRow {
+pub struct BasketKeyRecord {
     #[prost(uint32, tag = "1")]
     pub format: u32,
     #[prost(message, optional, tag = "2")]
@@ -1882,7 +1882,7 @@ pub struct BasketKeyRow {
 }
 /// The items of one aggregate order, without its buyer, number or time. Or else some counts of one import.
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct BasketRow {
+pub struct BasketRecord {
     #[prost(uint32, tag = "1")]
     pub format: u32,
     /// The first different items.
@@ -1906,7 +1906,7 @@ pub struct BasketRow {
     pub is_unconfirmed: bool,
     #[prost(message, repeated, tag = "9")]
     pub counters: ::prost::alloc::vec::Vec<FormerCounter>,
-    /// True from log version 16 on, as for `CounterRow.shareable`.
+    /// True from log version 16 on, as for `CounterRecord.shareable`.
     #[prost(bool, tag = "10")]
     pub is_shareable: bool,
 }
@@ -1916,7 +1916,7 @@ pub struct FormerCounter {
     #[prost(bytes = "vec", tag = "1")]
     pub key: ::prost::alloc::vec::Vec<u8>,
     #[prost(message, optional, tag = "2")]
-    pub row: ::core::option::Option<CounterRow>,
+    pub row: ::core::option::Option<CounterRecord>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BasketLine {
@@ -1933,7 +1933,7 @@ pub struct BasketLine {
 }
 /// One buyer's orders of the day, sealed under the day's salt.
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct BuyerRow {
+pub struct BuyerRecord {
     #[prost(uint32, tag = "1")]
     pub format: u32,
     #[prost(message, repeated, tag = "2")]
@@ -1981,7 +1981,7 @@ pub struct ListLabel {
     /// The place of the purpose in its list. 0 stands for a page.
     #[prost(uint32, tag = "11")]
     pub purpose: u32,
-    /// Only in the key of a RevenueRow.
+    /// Only in the key of a RevenueRecord.
     #[prost(string, tag = "12")]
     pub currency: ::prost::alloc::string::String,
     /// The rest is from log version 16 on. In a test with a goal: the probability of the list's arm in thousandths, while both
@@ -2056,7 +2056,7 @@ pub struct ExposureChange {
     pub people: ::prost::alloc::vec::Vec<u32>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ExposureRow {
+pub struct ExposureRecord {
     #[prost(uint32, tag = "1")]
     pub format: u32,
     #[prost(uint64, tag = "2")]
@@ -2068,7 +2068,7 @@ pub struct ExposureRow {
 /// The decisions of a test with a goal, and its shares so far. As a change, it is merged with the stored one. From log
 /// version 16 on.
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct TestStateRow {
+pub struct TestStateRecord {
     #[prost(uint32, tag = "1")]
     pub format: u32,
     #[prost(fixed32, tag = "2")]
@@ -2093,7 +2093,7 @@ pub struct StoredShare {
 }
 /// The counts of one day's cell, or of one cell of an experiment's arm.
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct TallyRow {
+pub struct TallyRecord {
     #[prost(uint32, tag = "1")]
     pub format: u32,
     #[prost(uint32, tag = "2")]
@@ -2117,14 +2117,14 @@ pub struct TallyRow {
     pub respondents: ::prost::alloc::vec::Vec<u64>,
     /// In a test with a goal: the weighted sums, and the plain counts behind them.
     #[prost(message, optional, boxed, tag = "9")]
-    pub weighted: ::core::option::Option<::prost::alloc::boxed::Box<TallyRow>>,
+    pub weighted: ::core::option::Option<::prost::alloc::boxed::Box<TallyRecord>>,
     #[prost(uint64, repeated, tag = "10")]
     pub weighted_counts: ::prost::alloc::vec::Vec<u64>,
     /// Only in `weighted`: the revenue by currency.
     #[prost(btree_map = "string, message", tag = "11")]
     pub revenue: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
-        RevenueRow,
+        RevenueRecord,
     >,
 }
 /// Adds a purchase to the revenue of its list's cell, or takes it back.
@@ -2148,7 +2148,7 @@ pub struct RevenueChange {
 }
 /// The revenue of one day's cell in one currency.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct RevenueRow {
+pub struct RevenueRecord {
     #[prost(uint32, tag = "1")]
     pub format: u32,
     /// The thousandths of the currency in each bucket.
@@ -2205,7 +2205,7 @@ pub struct JointBuyers {
 }
 /// The mark of one line of an order.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct OrderMarkRow {
+pub struct OrderMarkRecord {
     #[prost(uint32, tag = "1")]
     pub format: u32,
     #[prost(uint32, tag = "2")]
@@ -2221,7 +2221,7 @@ pub struct OrderMarkRow {
 }
 /// The days of the orders whose marks have expired, both included.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct OrderSpanRow {
+pub struct OrderSpanRecord {
     #[prost(uint32, tag = "1")]
     pub format: u32,
     #[prost(uint32, tag = "2")]
@@ -2231,7 +2231,7 @@ pub struct OrderSpanRow {
 }
 /// The users that were merged with this one, by their row keys. An erasure reaches all of them.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct MergedRow {
+pub struct MergedRecord {
     #[prost(uint32, tag = "1")]
     pub format: u32,
     /// For a guest: the account.
@@ -2301,7 +2301,7 @@ pub struct AggregateEvent {
     pub kind: ::core::option::Option<u64>,
     #[prost(bytes = "vec", tag = "8")]
     pub kind_mark: ::prost::alloc::vec::Vec<u8>,
-    /// From log version 14 on: the line as in an EventRow, and for a browser's line another keyed hash of user and item.
+    /// From log version 14 on: the line as in an EventRecord, and for a browser's line another keyed hash of user and item.
     #[prost(fixed64, optional, tag = "14")]
     pub order_line: ::core::option::Option<u64>,
     #[prost(bytes = "vec", optional, tag = "15")]
@@ -2312,7 +2312,7 @@ pub struct AggregateEvent {
 }
 /// The purchases of one order so far, sealed under the day's salt. Up to log version 13.
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct OrderRow {
+pub struct OrderRecord {
     #[prost(uint32, tag = "1")]
     pub format: u32,
     #[prost(message, repeated, tag = "2")]
@@ -2330,22 +2330,22 @@ pub struct OrderLine {
     pub kind_mark: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct KeyRow {
+pub struct KeyRecord {
     #[prost(uint32, tag = "1")]
     pub format: u32,
     #[prost(message, optional, tag = "2")]
     pub key: ::core::option::Option<WrappedKey>,
-    /// From log version 10 on: a HeadRow. Without it, consent, facts, profile and each event have rows of their own.
+    /// From log version 10 on: a HeadRecord. Without it, consent, facts, profile and each event have rows of their own.
     #[prost(message, optional, tag = "3")]
     pub head: ::core::option::Option<Sealed>,
 }
 /// All that a request reads of a typical user.
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct HeadRow {
+pub struct HeadRecord {
     #[prost(uint32, tag = "1")]
     pub format: u32,
     #[prost(message, optional, tag = "2")]
-    pub consent: ::core::option::Option<ConsentRow>,
+    pub consent: ::core::option::Option<ConsentRecord>,
     #[prost(message, optional, tag = "3")]
     pub facts: ::core::option::Option<DecisionFacts>,
     #[prost(message, optional, tag = "4")]
@@ -2367,7 +2367,7 @@ pub struct HeadRow {
     /// The key of the last such row that was converted.
     #[prost(bytes = "vec", optional, tag = "10")]
     pub converted_upto: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
-    /// No item of `ProfileRow.older` is older. Absent without any.
+    /// No item of `ProfileRecord.older` is older. Absent without any.
     #[prost(int64, optional, tag = "11")]
     pub older_ms: ::core::option::Option<i64>,
     /// This field and the next exist from log version 13 on.
@@ -2391,26 +2391,26 @@ pub struct HeadRow {
     /// From log version 16 on: the row key of the id to which an import has renamed this one. The person counts there.
     #[prost(bytes = "vec", optional, tag = "18")]
     pub newest_id: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
-    /// From log version 16 on: the user has a LongProfileRow, and `profile` has only the items that have changed since.
+    /// From log version 16 on: the user has a LongProfileRecord, and `profile` has only the items that have changed since.
     #[prost(bool, tag = "19")]
     pub has_long_profile: bool,
 }
-/// The profile of a user with many items, without the showings. An item that the HeadRow lists replaces its entries here.
+/// The profile of a user with many items, without the showings. An item that the HeadRecord lists replaces its entries here.
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct LongProfileRow {
+pub struct LongProfileRecord {
     #[prost(uint32, tag = "1")]
     pub format: u32,
     #[prost(message, optional, tag = "2")]
     pub profile: ::core::option::Option<PackedProfile>,
 }
-/// A ProfileRow in columns. Each has the opinions, then the observations, then the follows.
+/// A ProfileRecord in columns. Each has the opinions, then the observations, then the follows.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PackedProfile {
     #[prost(uint32, tag = "1")]
     pub explicit: u32,
     #[prost(uint32, tag = "2")]
     pub behaviour: u32,
-    /// The items as packed texts. Those of `ProfileRow.older` come last.
+    /// The items as packed texts. Those of `ProfileRecord.older` come last.
     #[prost(bytes = "vec", tag = "3")]
     pub items: ::prost::alloc::vec::Vec<u8>,
     /// The kind's number plus 1, or 0. Bit 4: bought again. Bit 5: has `bought_ms`. The other kinds follow from bit 6 on.
@@ -2426,7 +2426,7 @@ pub struct PackedProfile {
     /// The day on which the user was counted for the item, plus 1. 0 means not by this entry.
     #[prost(uint32, repeated, tag = "8")]
     pub counted_days: ::prost::alloc::vec::Vec<u32>,
-    /// From log version 13 on: the day of each item of `ProfileRow.older`, as the difference to the one before.
+    /// From log version 13 on: the day of each item of `ProfileRecord.older`, as the difference to the one before.
     #[prost(sint64, repeated, tag = "9")]
     pub older_days: ::prost::alloc::vec::Vec<i64>,
     /// For each entry that was bought again: the length of its `earlier_bought_ms`. Empty if all are 0.
@@ -2445,13 +2445,13 @@ pub struct PackedProfile {
     pub play_progress: ::prost::alloc::vec::Vec<f64>,
     #[prost(sint64, repeated, tag = "15")]
     pub play_times: ::prost::alloc::vec::Vec<i64>,
-    /// As in ProfileRow.
+    /// As in ProfileRecord.
     #[prost(message, repeated, tag = "16")]
     pub showings: ::prost::alloc::vec::Vec<ItemShowings>,
 }
 /// Some events of a user, in columns, oldest first.
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct BucketRow {
+pub struct BucketRecord {
     #[prost(uint32, tag = "1")]
     pub format: u32,
     /// For each event, as packed texts: id, item, and where present `log_id`, `of` and `event`.
@@ -2486,14 +2486,14 @@ pub struct BucketRow {
     pub progress: ::prost::alloc::vec::Vec<f64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SealedRow {
+pub struct SealedRecord {
     #[prost(uint32, tag = "1")]
     pub format: u32,
     #[prost(message, optional, tag = "2")]
     pub body: ::core::option::Option<Sealed>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ConsentRow {
+pub struct ConsentRecord {
     #[prost(uint32, tag = "1")]
     pub format: u32,
     #[prost(string, tag = "2")]
@@ -2546,7 +2546,7 @@ pub struct EarlierAnswers {
     pub until_ms: i64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct InterestsRow {
+pub struct InterestsRecord {
     #[prost(uint32, tag = "1")]
     pub format: u32,
     #[prost(string, repeated, tag = "2")]
@@ -2557,7 +2557,7 @@ pub struct InterestsRow {
     pub languages: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct EventRow {
+pub struct EventRecord {
     #[prost(uint32, tag = "1")]
     pub format: u32,
     #[prost(string, tag = "2")]
@@ -2602,7 +2602,7 @@ pub struct EventRow {
 }
 /// The profile that recommendations read. When it grows past its limit, the oldest entries are dropped.
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ProfileRow {
+pub struct ProfileRecord {
     #[prost(uint32, tag = "1")]
     pub format: u32,
     /// Explicit opinions: rate, like, dislike, follow, block.
@@ -2633,7 +2633,7 @@ pub struct ItemShowings {
 }
 /// A part of the user's blocked items. The keyed hash of an item determines its part.
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct BlocksRow {
+pub struct BlocksRecord {
     #[prost(uint32, tag = "1")]
     pub format: u32,
     #[prost(message, repeated, tag = "2")]
@@ -2648,7 +2648,7 @@ pub struct Block {
 }
 /// The domains that have a visitor slice of the user.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SlicesRow {
+pub struct SlicesRecord {
     #[prost(uint32, tag = "1")]
     pub format: u32,
     #[prost(string, repeated, tag = "2")]
@@ -2706,7 +2706,7 @@ pub struct FurthestPlay {
 /// The record of a user's choices, which outlasts the rows. Data from before an erasure or a reset no longer count, however
 /// late they arrive.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct TombstoneRow {
+pub struct TombstoneRecord {
     #[prost(uint32, tag = "1")]
     pub format: u32,
     /// The time when the user asked for the erasure, by the clock of the edge.
@@ -2753,7 +2753,7 @@ pub struct TombstoneRow {
     /// erased user, if they have a child's age or the opt-out signal.
     #[prost(message, optional, tag = "16")]
     pub facts: ::core::option::Option<Sealed>,
-    /// After a login or a move: a ConsentRow with only `earlier`.
+    /// After a login or a move: a ConsentRecord with only `earlier`.
     #[prost(message, optional, tag = "17")]
     pub earlier: ::core::option::Option<Sealed>,
 }
@@ -2774,7 +2774,7 @@ pub struct KeptRefusals {
 }
 /// The state of an erasure. It names its user only while slices are left, and sealed.
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ErasureRow {
+pub struct ErasureRecord {
     #[prost(uint32, tag = "1")]
     pub format: u32,
     #[prost(int64, tag = "2")]
@@ -2803,7 +2803,7 @@ pub struct ErasureRow {
     /// True if an earlier erasure of the same user has found something.
     #[prost(bool, tag = "11")]
     pub found_earlier: bool,
-    /// This field and the next three exist from log version 13 on. The first two are those of the HeadRow.
+    /// This field and the next three exist from log version 13 on. The first two are those of the HeadRecord.
     #[prost(enumeration = "UserRole", tag = "12")]
     pub role: i32,
     #[prost(int64, tag = "13")]
@@ -2833,7 +2833,7 @@ pub struct SliceErasure {
     pub is_former_home: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct CounterRow {
+pub struct CounterRecord {
     #[prost(uint32, tag = "1")]
     pub format: u32,
     /// The number of distinct users with linked events.
@@ -2869,7 +2869,7 @@ pub struct CounterRow {
     /// The same counts without the aggregate events that only a browser has stated. It is absent while the two are equal,
     /// and has no `joint_people` of its own. From log version 14 on.
     #[prost(message, optional, boxed, tag = "13")]
-    pub confirmed: ::core::option::Option<::prost::alloc::boxed::Box<CounterRow>>,
+    pub confirmed: ::core::option::Option<::prost::alloc::boxed::Box<CounterRecord>>,
     /// The weight halves in 30 days until this day, and in 10 days after it. From log version 15 on.
     #[prost(int64, optional, tag = "14")]
     pub slow_until_day: ::core::option::Option<i64>,
@@ -2879,11 +2879,11 @@ pub struct CounterRow {
     /// The aggregate events alone, from log version 16 on. Earlier ones may be those of visitors whose pack forbids
     /// sharing them, so only this part goes to other domains.
     #[prost(message, optional, boxed, tag = "16")]
-    pub shareable: ::core::option::Option<::prost::alloc::boxed::Box<CounterRow>>,
+    pub shareable: ::core::option::Option<::prost::alloc::boxed::Box<CounterRecord>>,
 }
 /// The descent of a users group that a restore has divided. From log version 13 on.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct LineageRow {
+pub struct LineageRecord {
     #[prost(uint32, tag = "1")]
     pub format: u32,
     /// The number of the domain's users groups.
@@ -2897,7 +2897,7 @@ pub struct LineageRow {
     pub first_index: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SaltRow {
+pub struct SaltRecord {
     #[prost(uint32, tag = "1")]
     pub format: u32,
     #[prost(uint32, tag = "2")]
@@ -2912,7 +2912,7 @@ pub struct UsersOutcome {
     #[prost(uint32, tag = "2")]
     pub duplicates: u32,
     #[prost(message, optional, tag = "3")]
-    pub consent: ::core::option::Option<ConsentRow>,
+    pub consent: ::core::option::Option<ConsentRecord>,
     /// The reason why nothing was changed, in words.
     #[prost(string, tag = "4")]
     pub refused: ::prost::alloc::string::String,
@@ -2934,7 +2934,7 @@ pub struct UsersOutcome {
     pub damaged: u32,
     /// The purchases that were taken back, as far as a day's revenue has them.
     #[prost(message, repeated, tag = "11")]
-    pub refunds: ::prost::alloc::vec::Vec<EventRow>,
+    pub refunds: ::prost::alloc::vec::Vec<EventRecord>,
     /// Refines `refusal`, which can't get new values: earlier releases would take them for a success.
     #[prost(enumeration = "FailureCode", tag = "12")]
     pub code: i32,
@@ -2978,7 +2978,7 @@ pub struct ItemRefusal {
 }
 /// The vector space of the catalog's items. The first item with a vector sets it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SpaceRow {
+pub struct SpaceRecord {
     #[prost(uint32, tag = "1")]
     pub format: u32,
     #[prost(string, tag = "2")]
@@ -3047,7 +3047,7 @@ pub struct BufferedEvents {
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct BufferedBody {
     #[prost(message, repeated, tag = "1")]
-    pub events: ::prost::alloc::vec::Vec<EventRow>,
+    pub events: ::prost::alloc::vec::Vec<EventRecord>,
     /// The facts from which storage was decided. Before the events are stored, it is decided again with the user's
     /// consent at that time.
     #[prost(message, optional, tag = "2")]

@@ -75,7 +75,8 @@ fn refuse(field: &str, problem: &str) -> Failure {
 pub fn parse_place(field: &str, text: &str) -> ValidationResult<Jurisdiction> {
     let text = trim_pasted_text(text);
     let code = place_to_code(text, None).unwrap_or_else(|| text.to_owned());
-    code.parse().map_err(|_| refuse(field, "must be a place such as EU-DE, or a country's name"))
+    code.parse()
+        .map_err(|_| refuse(field, "must be a jurisdiction such as EU-DE, or a country's name"))
 }
 
 /// Checks a request about a named user.

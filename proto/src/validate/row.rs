@@ -296,7 +296,7 @@ fn validate_experiment(
     let goal = validate_optional(goal, |goal| parse_enum("goal", &goal))?;
     let share = share.unwrap_or(0.5);
     if !(share > 0.0 && share < 1.0) {
-        let words = "share must be above 0 and below 1, such as 0.1 for 10 %; to end the experiment, leave it out";
+        let words = "share must be above 0 and below 1, such as 0.1 for 10 %; to end the A/B test, leave it out";
         return Err(Failure::invalid_field("share", words));
     }
     let kind = kind.unwrap_or_else(|| RowKind::Popular.as_str().to_owned());

@@ -164,7 +164,7 @@ impl AddressPlaces {
             match loaded.map_err(|error| error.to_string()).flatten() {
                 Ok(database) => {
                     *self.database.write() = database;
-                    tracing::info!("the places of addresses were read again");
+                    tracing::info!("the GeoIP database was read again");
                 }
                 Err(problem) => tracing::error!(problem, "the earlier MMDB file stays in use"),
             }

@@ -38,7 +38,7 @@ pub(crate) struct AdmittedRequest {
     pub(crate) standing: ClientStanding,
     pub(crate) token: Option<Arc<str>>,
     pub(crate) verified: Option<Arc<VerifiedToken>>,
-    /// Present if `token` is a server key.
+    /// Present if `token` is an API key.
     pub(crate) server_key: Option<(KeyUse, edge::NamedUser)>,
     pub(crate) location: Jurisdiction,
     pub(crate) gpc: GlobalPrivacyControl,
@@ -125,7 +125,7 @@ pub(crate) fn parse_gpc(headers: &HeaderMap) -> GlobalPrivacyControl {
     if sent { GlobalPrivacyControl::Sent } else { GlobalPrivacyControl::Absent }
 }
 
-/// Returns the location of the request: the place that a trusted proxy or a server key names, else that of the visitor's
+/// Returns the location of the request: the place that a trusted proxy or an API key names, else that of the visitor's
 /// address, else the router's own.
 pub(crate) fn resolve_location(
     config: &RoutingConfig,

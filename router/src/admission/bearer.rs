@@ -1,4 +1,4 @@
-//! The caller behind the header `Authorization`: a user's token, or a server key with the user that it names.
+//! The caller behind the header `Authorization`: a user's token, or an API key with the user that it names.
 
 use bailiwick_auth::{
     KeyMode, KeyUse, VerifiedToken, check_access, claim_to_header, is_server_key, read_named_user,
@@ -59,8 +59,7 @@ impl RouterState {
         let user = user.unwrap_or_default();
         let verified = self.tokens.verify_server_key(key, &user, location, now);
         let verified = verified.map_err(|refusal| refusal.to_key_failure(claim_to_header))?;
-        let key =
-            verified.server_key.clone().ok_or_else(|| Failure::broken("a key has no record"))?;
+        let key = verified.api_key.clone().ok_or_else(|| Failure::broken("a key has no record"))?;
         if key.domain != self.local_domain {
             let view = self.cluster_view.current();
             let edge = self.find_edge(&view, &key.domain).unwrap_or("a router there".into());

@@ -1,4 +1,4 @@
-//! The quota of each server key. A key that asks too fast waits for its turn, and takes no place at the nodes meanwhile.
+//! The quota of each API key. A key that asks too fast waits for its turn, and takes no place at the nodes meanwhile.
 
 use std::collections::HashMap;
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! The login of a browser that an invitation has enrolled, for consoles without a provider.
 //!
-//! The browser keeps a cookie that only this router can open, with the person's server key and the browser's public key.
+//! The browser keeps a cookie that only this router can open, with the person's API key and the browser's public key.
 //! To log in, it signs a challenge with that key. So a stolen cookie is useless, and revoking either key ends the logins.
 
 use std::collections::BTreeMap;

@@ -29,7 +29,7 @@ pub const INVITATION_LIFETIME: Duration = Duration::from_secs(24 * 3600);
 /// The message of `bailiwick staff invite`. The command repeats it until the person has joined.
 #[derive(Serialize, Deserialize)]
 pub struct InvitationRequest {
-    /// The secret of the person's server key. The person's login gets its scopes.
+    /// The secret of the person's API key. The person's login gets its scopes.
     pub server_key: String,
     /// The roles that the person's policy key is meant to get.
     pub roles: Vec<StaffRole>,
@@ -91,7 +91,7 @@ impl InvitationStore {
         InvitationState::Created(format!("{origin}/console/invitations/{code}"))
     }
 
-    /// Returns the handle and the server key behind an unused link.
+    /// Returns the handle and the API key behind an unused link.
     fn find_open(&self, code: &str) -> Result<(String, String), ConsoleError> {
         let hash = sha256_hex(code.as_bytes());
         let invitations = self.lock_living();
@@ -138,7 +138,7 @@ pub(super) async fn offer_invitation(
     State(console): SharedConsole,
     Json(request): Json<InvitationRequest>,
 ) -> Result<Json<InvitationState>, ConsoleError> {
-    let key = console.verify_token(&request.server_key).await?.server_key;
+    let key = console.verify_token(&request.server_key).await?.api_key;
     let key = key.filter(|key| key.domain == console.router.local_domain);
     // A token that a key has minted names that key too.
     let key = key.filter(|_| bailiwick_auth::is_server_key(&request.server_key));

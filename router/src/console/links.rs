@@ -16,7 +16,7 @@ use super::{ConsoleError, SharedConsole};
 /// An unused link stays in a terminal's history, so it ends soon.
 pub(super) const LINK_LIFETIME: Duration = Duration::from_secs(15 * 60);
 
-/// Exchanges a valid token or server key for a link.
+/// Exchanges a valid token or API key for a link.
 pub(super) async fn create_link(
     State(console): SharedConsole,
     Json(bearer): Json<String>,

@@ -125,7 +125,7 @@ impl Console {
         Ok(session)
     }
 
-    /// Checks a token or a server key as the API does. Only a person who may read the law gets a session.
+    /// Checks a token or an API key as the API does. Only a person who may read the law gets a session.
     pub(super) async fn verify_token(&self, token: &str) -> Result<VerifiedToken, Failure> {
         let header = format!("Bearer {token}").parse().ok().map(|value| (AUTHORIZATION, value));
         self.router.tokens.fetch_missing_key(&HeaderMap::from_iter(header)).await;
@@ -153,7 +153,7 @@ impl Console {
         refresh: Option<String>,
     ) -> Result<StaffSession, Failure> {
         let token = self.verify_token(&access).await?;
-        let (issuer, name) = match &token.server_key {
+        let (issuer, name) = match &token.api_key {
             Some(key) => (&token.signer, key.name.as_str()),
             None => (&token.issuer, token.subject.as_str()),
         };

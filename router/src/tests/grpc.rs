@@ -184,7 +184,7 @@ async fn every_route_of_the_table_is_served_and_refuses_a_damaged_message() {
         let path = operation.grpc_path().parse().unwrap();
         grpc.unary(asked(&rig, "EU-DE", ALL, message), path, BytesCodec).await
     };
-    // A batch needs a server key, which only a real node can issue.
+    // A batch needs an API key, which only a real node can issue.
     let batches = [Operation::RecommendBatch, Operation::RecordEventsBatch];
     for operation in Operation::ALL.into_iter().filter(|op| !batches.contains(op)) {
         let path = real(operation.path());

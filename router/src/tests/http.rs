@@ -98,7 +98,7 @@ pub(super) fn real(path: &str) -> String {
 }
 
 /// Returns true if a guardian's token suffices. Guardians control a user's data, and any token may read one item.
-/// The node refuses to mint for anything but a server key.
+/// The node refuses to mint for anything but an API key.
 fn path_is_open(operation: Operation) -> bool {
     let own = ["/v1/me", "/v1/erasures/"].iter().any(|start| operation.path().starts_with(start));
     own || matches!(operation, Operation::GetItem | Operation::CreateToken)
@@ -252,7 +252,7 @@ async fn every_status_of_a_success_is_in_the_document() {
         assert!(answers.get(status.to_string()).is_some(), "{operation:?}: {status} {answers}");
         status
     };
-    // A batch needs a server key, which only a real node can issue.
+    // A batch needs an API key, which only a real node can issue.
     let batches = [Operation::RecommendBatch, Operation::RecordEventsBatch];
     for operation in Operation::ALL.into_iter().filter(|op| !batches.contains(op)) {
         check(operation, good_body(operation)).await;

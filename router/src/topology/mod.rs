@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use bailiwick_core::ids::{DomainId, Jurisdiction};
 use bailiwick_core::placement::NodeLocation;
-use bailiwick_core::policy::{ApplicableLaw, PackFile, PackSet, PackSource};
+use bailiwick_core::policy::{ApplicablePolicy, PackFile, PackSet, PackSource};
 use bailiwick_proto::{edge, v1};
 use jiff::civil::Date;
 use parking_lot::{Mutex, RwLock};
@@ -72,7 +72,7 @@ pub(crate) struct ClusterView {
     pub(crate) public_drafts: Arc<[v1::PolicyDraft]>,
     /// The suspensions that hold. Nodes heed them; `packs` is an upper bound without them.
     pub(crate) suspensions: Arc<[v1::PolicySuspension]>,
-    /// The server keys as the nodes of this domain last told them, with their version.
+    /// The API keys as the nodes of this domain last told them, with their version.
     pub(crate) server_keys: Arc<(u64, Vec<v1::ServerKey>)>,
     /// The time at which the router last asked for the keys, and got an answer.
     pub(crate) keys_asked_at: Option<Instant>,
@@ -94,14 +94,14 @@ pub(crate) struct ClusterView {
 
 /// The cache of resolved laws. Resolving is the expensive half of a decision.
 #[derive(Default)]
-struct PolicyCache(Mutex<HashMap<(Jurisdiction, Jurisdiction, Date), Arc<ApplicableLaw>>>);
+struct PolicyCache(Mutex<HashMap<(Jurisdiction, Jurisdiction, Date), Arc<ApplicablePolicy>>>);
 
 impl PolicyCache {
     fn get_or_insert_with(
         &self,
         key: (Jurisdiction, Jurisdiction, Date),
-        make: impl FnOnce() -> ApplicableLaw,
-    ) -> Arc<ApplicableLaw> {
+        make: impl FnOnce() -> ApplicablePolicy,
+    ) -> Arc<ApplicablePolicy> {
         let mut cached = self.0.lock();
         if let Some(law) = cached.get(&key) {
             return Arc::clone(law);
@@ -127,15 +127,15 @@ impl ClusterView {
     }
 
     /// Resolves the law for a home and a location. Without a lease both count as STRICT, whatever the packs say.
-    pub(crate) fn resolve_law(
+    pub(crate) fn resolve_policy(
         &self,
         home: &Jurisdiction,
         location: &Jurisdiction,
         on: Date,
         now: Instant,
-    ) -> Arc<ApplicableLaw> {
+    ) -> Arc<ApplicablePolicy> {
         if self.lease_left(now).is_none() {
-            return Arc::new(PackSet::empty().resolve_law(home, location, on));
+            return Arc::new(PackSet::empty().resolve_policy(home, location, on));
         }
         self.resolve_last_known(home, location, on)
     }
@@ -146,9 +146,9 @@ impl ClusterView {
         home: &Jurisdiction,
         location: &Jurisdiction,
         on: Date,
-    ) -> Arc<ApplicableLaw> {
+    ) -> Arc<ApplicablePolicy> {
         let key = (home.clone(), location.clone(), on);
-        self.policy_cache.get_or_insert_with(key, || self.packs.resolve_law(home, location, on))
+        self.policy_cache.get_or_insert_with(key, || self.packs.resolve_policy(home, location, on))
     }
 
     /// Returns whether the cluster has a domain.
@@ -292,7 +292,7 @@ impl ClusterViewCell {
     }
 
     /// Takes the last knowledge of a node without a lease, unless the router ever had one. A router that starts while
-    /// its domain lacks a quorum needs the server keys, and the homes of users.
+    /// its domain lacks a quorum needs the API keys, and the homes of users.
     fn adopt_unconfirmed(&self, topology: edge::Topology) {
         let old = self.current();
         if old.own_packs.is_some() || topology.packs.is_empty() || old.version == topology.version {
@@ -540,7 +540,7 @@ mod tests {
             let now = Instant::now();
             cluster_view
                 .current()
-                .resolve_law(&place, &place, day, now)
+                .resolve_policy(&place, &place, day, now)
                 .home
                 .domain
                 .clone()
@@ -572,7 +572,7 @@ mod tests {
                 is_taken
             );
             assert_eq!(view.server_keys.1.len(), usize::from(is_taken));
-            assert_eq!(view.resolve_law(&place, &place, day, now).home.domain, None);
+            assert_eq!(view.resolve_policy(&place, &place, day, now).home.domain, None);
         }
     }
 }

@@ -46,7 +46,7 @@ impl Default for HintCache {
 }
 
 impl HintCache {
-    /// Returns one key for all tokens of a user, and for a server key that names the user.
+    /// Returns one key for all tokens of a user, and for an API key that names the user.
     pub(crate) fn hash_user(&self, token: &VerifiedToken) -> HintKey {
         HintKey(self.hasher.hash_one((&token.issuer, token.user_subject())))
     }

@@ -5,8 +5,8 @@ use bailiwick_ledger::{DomainOwners, DomainSigner, SigningKey, StaffAction, Staf
 use bailiwick_proto::store::control_command::Change;
 use bailiwick_proto::store::statement_body::Content;
 use bailiwick_proto::store::{
-    CatalogCommand, ControlCommand, DomainStatement, ItemRow, LearningOptions, PutDomain, PutItems,
-    PutPack, RegisterNode, StaffSignature, StartLearning, catalog_command,
+    CatalogCommand, ControlCommand, DomainStatement, LearningOptions, PutDomain, PutItems, PutPack,
+    RegisterNode, StaffSignature, StartLearning, StoredItem, catalog_command,
 };
 use prost::Message as _;
 
@@ -33,7 +33,7 @@ pub(super) fn takeover_pack() -> PutPack {
 }
 
 fn item_command() -> Vec<u8> {
-    let items = vec![ItemRow { format: 1, item: FORGED_ITEM.into(), ..ItemRow::default() }];
+    let items = vec![StoredItem { format: 1, item: FORGED_ITEM.into(), ..StoredItem::default() }];
     let change = Some(catalog_command::Change::PutItems(PutItems { items }));
     CatalogCommand { format: 1, at_ms: NOW.0, change }.encode_to_vec()
 }

@@ -13,8 +13,8 @@ use bailiwick_node_cluster::peer_rpc::PeerNetworkFactory;
 use bailiwick_node_cluster::proofs::RefusalKind;
 use bailiwick_node_cluster::replication::RaftGroup;
 use bailiwick_node_ranking::catalog::read_item;
-use bailiwick_proto::store::control_row::Row;
-use bailiwick_proto::store::{ControlRow, LedgerEntry};
+use bailiwick_proto::store::control_record::Row;
+use bailiwick_proto::store::{ControlRecord, LedgerEntry};
 use bailiwick_proto::validate::AttributeAccess;
 use bailiwick_raft::store::blocking::BlockingExecutor;
 use bailiwick_raft::types::{
@@ -109,7 +109,7 @@ impl RogueAttack<'_> {
         }
         self.append_as_leader(&GroupId::Control, EntryPayload::Blank, 7).await?;
         self.send_catalog_without_key().await?;
-        let encode = |row| Bytes::from(ControlRow { format: 1, row: Some(row) }.encode_to_vec());
+        let encode = |row| Bytes::from(ControlRecord { format: 1, row: Some(row) }.encode_to_vec());
         self.send_snapshot(|rows| {
             drop(rows.insert("pEU-DE".into(), encode(Row::Pack(takeover_pack()))))
         })

@@ -5,7 +5,7 @@ use bailiwick_core::policy::{AgeAssurance, AgeBand, GlobalPrivacyControl, Servic
 use bailiwick_node_users::crypto::PersonId;
 use bailiwick_node_users::event_buffer::{BufferedBatch, SenderReach};
 use bailiwick_node_users::{StoredRequestFacts, UserEvent};
-use bailiwick_proto::store::EventRow;
+use bailiwick_proto::store::EventRecord;
 use serde_json::Value;
 
 use super::world::TwinWorld;
@@ -21,13 +21,13 @@ pub(super) struct WaitingEvents {
 }
 
 fn parse_event(event: &Value, at: UnixMillis) -> Result<UserEvent, SimError> {
-    let row = EventRow {
+    let row = EventRecord {
         id: text_at(event, "/id").into(),
         item: text_at(event, "/item").into(),
         kind: text_at(event, "/kind").into(),
         value: event.get("value").and_then(Value::as_f64),
         at_ms: at.0,
-        ..EventRow::default()
+        ..EventRecord::default()
     };
     UserEvent::from_record(&row).map_err(SimError::from_error)
 }
@@ -62,8 +62,8 @@ impl TwinWorld {
         let batch = BufferedBatch {
             user_key: self.find_core(home)?.components().users.shards().user_key(person),
             received_at: now,
-            asked_at: now,
-            issued_by: None,
+            requested_at: now,
+            issued_at_max: None,
             is_from_backend: false,
             sender_reach: SenderReach::default(),
             name: None,

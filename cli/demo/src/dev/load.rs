@@ -141,7 +141,7 @@ fn request_facts(user: &DemoUser) -> RequestFacts {
 /// Returns the domain that stores a user's events linked to the user. Only such events may be trained on.
 fn training_domain(packs: &PackSet, domains: &[String], user: &DemoUser) -> Option<usize> {
     let now: UnixMillis = system_clock();
-    let law = packs.resolve_law(&user.home, &user.home, now.utc_date()?);
+    let law = packs.resolve_policy(&user.home, &user.home, now.utc_date()?);
     match decide_with(&law, &request_facts(user)).event_placement {
         EventPlacement::Linked(domain) => domains.iter().position(|name| name == domain.as_str()),
         _ => None,
@@ -254,7 +254,7 @@ async fn put_users(
 /// Returns the home domain of a user, if this cluster has it.
 fn home_domain<'a>(plan: &'a ClusterPlan, packs: &PackSet, user: &DemoUser) -> Option<&'a str> {
     let now: UnixMillis = system_clock();
-    let law = packs.resolve_law(&user.home, &user.home, now.utc_date()?);
+    let law = packs.resolve_policy(&user.home, &user.home, now.utc_date()?);
     let domain = law.home.domain?;
     plan.router(domain.as_str()).map(|router| router.domain.as_str())
 }

@@ -180,7 +180,7 @@ pub(super) fn check_netns(netns_list: &[Netns]) -> Result<(), DevError> {
         return Ok(());
     }
     let all = all.into_iter().collect::<Vec<_>>().join(", ");
-    Err(DevError::Config(format!("--place: give each of {all} one place, or none of them")))
+    Err(DevError::Config(format!("--place: give each of {all} one jurisdiction, or none of them")))
 }
 
 /// Checks that the namespaces exist, and that the routers' ports are free.

@@ -352,7 +352,7 @@ impl SlateRequest {
             disclosure: bailiwick_node_ranking::recommend::HistoryDisclosure::Named,
             shown: bailiwick_node_ranking::recommend::ShownItems::NONE,
             decision: &self.decision,
-            floors: self.decision.count_floors(),
+            thresholds: self.decision.privacy_thresholds(),
             query: &self.query,
             now: UnixMillis(1),
             location: &self.location,

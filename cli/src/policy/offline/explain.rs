@@ -88,7 +88,7 @@ pub(super) fn explain_request(args: &ExplainArgs, report: &mut CommandReport) ->
     let packs = load_or_default(args.packs.as_deref(), report)?.set;
     let date = args.as_of.unwrap_or_else(super::today_utc);
     let location = args.location.as_ref().unwrap_or(&args.home);
-    let law = packs.resolve_law(&args.home, location, date);
+    let law = packs.resolve_policy(&args.home, location, date);
     let decision = decide_with(&law, &args.request_facts());
     report.add_line(format_args!("On {date}, home {}, location {location}", args.home));
     print_decision(&decision, report);

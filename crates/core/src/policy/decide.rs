@@ -5,21 +5,22 @@ use std::sync::Arc;
 
 use super::terms::UNKNOWN_MINOR_AGE;
 use super::{
-    ADULT_AGE, AgeBand, AlgorithmVariant, ApplicableLaw, ClosedEnum as _, CombinedTerms, Consent,
-    Decision, DecisionInput, DecisionTrace, EventPlacement, GlobalPrivacyControl, HomeStatus,
-    JurisdictionRules, ListPurpose, LocalHour, PackSet, PersonalizationToggle, ProcessingBasis,
-    ProfileRead, ReasonCode, ReasonCodeSet, RequestFacts, SensitiveConsent, Signal, SignalSet,
+    ADULT_AGE, AgeBand, AlgorithmVariant, ApplicablePolicy, ClosedEnum as _, CombinedTerms,
+    Consent, Decision, DecisionInput, DecisionTrace, EventPlacement, GlobalPrivacyControl,
+    HomeStatus, JurisdictionRules, ListPurpose, LocalHour, PackSet, PersonalizationToggle,
+    ProcessingBasis, ProfileRead, ReasonCode, ReasonCodeSet, RequestFacts, SensitiveConsent,
+    Signal, SignalSet,
 };
 use crate::ids::DomainId;
 
 /// Decides one request. It never fails, but it can refuse. An unknown jurisdiction or a missing pack counts as STRICT.
 pub fn decide(packs: &PackSet, input: &DecisionInput) -> Decision {
-    let law = packs.resolve_law(&input.home, &input.location, input.date);
+    let law = packs.resolve_policy(&input.home, &input.location, input.date);
     decide_with(&law, &input.facts)
 }
 
 /// Decides with a law that the caller has resolved before (step 1).
-pub fn decide_with(law: &ApplicableLaw, facts: &RequestFacts) -> Decision {
+pub fn decide_with(law: &ApplicablePolicy, facts: &RequestFacts) -> Decision {
     let terms = law.policy.combine_terms(facts);
     let is_basis_met = is_basis_met(terms.basis, facts.consent);
     let (lawful, sensitive_reason) = grant_signals(&terms, is_basis_met, facts);
@@ -90,7 +91,7 @@ pub fn decide_with(law: &ApplicableLaw, facts: &RequestFacts) -> Decision {
 
 /// Returns where the profile may be read under the most permissive consent, for any purpose and hour. A router picks
 /// the route before it reads the body, so it knows none of the three.
-pub fn find_possible_profile_read(law: &ApplicableLaw, facts: &RequestFacts) -> ProfileRead {
+pub fn find_possible_profile_read(law: &ApplicablePolicy, facts: &RequestFacts) -> ProfileRead {
     let read = decide_with(law, &facts.most_permissive()).profile_read;
     if read != ProfileRead::Nowhere {
         return read;
@@ -111,12 +112,12 @@ pub fn find_possible_profile_read(law: &ApplicableLaw, facts: &RequestFacts) -> 
 
 /// Returns whether step 8 stores linked events at the user's home while it is reachable. If so, recommendations are
 /// ranked there too, even where step 6 would allow the location, because the profile with those events stays at home.
-pub fn are_events_linked_at_home(law: &ApplicableLaw) -> bool {
+pub fn are_events_linked_at_home(law: &ApplicablePolicy) -> bool {
     let (placement, _) = place_linked_event(law, HomeStatus::Reachable);
     matches!(placement, EventPlacement::Linked(domain) if law.home.domain.as_ref() == Some(&domain))
 }
 
-fn assume_age(law: &ApplicableLaw, terms: &CombinedTerms, facts: &RequestFacts) -> u8 {
+fn assume_age(law: &ApplicablePolicy, terms: &CombinedTerms, facts: &RequestFacts) -> u8 {
     let is_doubted = terms.has_unsure_age
         || law.jurisdiction_unknown
         || law.policy.unknown_is_minor.contains(facts.service);
@@ -125,7 +126,7 @@ fn assume_age(law: &ApplicableLaw, terms: &CombinedTerms, facts: &RequestFacts) 
 
 /// Returns the reason codes about the jurisdictions, the user's age and the user's opt-outs.
 fn request_reasons(
-    law: &ApplicableLaw,
+    law: &ApplicablePolicy,
     terms: &CombinedTerms,
     facts: &RequestFacts,
 ) -> ReasonCodeSet {
@@ -193,7 +194,7 @@ fn grant_signals(
 
 /// Step 6: decides where the stored profile may be read.
 fn choose_profile_read(
-    law: &ApplicableLaw,
+    law: &ApplicablePolicy,
     home_status: HomeStatus,
 ) -> (ProfileRead, Option<ReasonCode>) {
     if home_status == HomeStatus::Unreachable {
@@ -224,7 +225,7 @@ pub(super) fn place_event(
 
 /// Step 8: decides where a linked event may be stored.
 fn place_linked_event(
-    law: &ApplicableLaw,
+    law: &ApplicablePolicy,
     home_status: HomeStatus,
 ) -> (EventPlacement, Option<ReasonCode>) {
     let home_domain = find_storage_domain(law, &law.home);
@@ -244,7 +245,7 @@ fn place_linked_event(
 
 /// Returns the domain of a jurisdiction, if the policies of both home and location allow storing data there.
 fn find_storage_domain<'a>(
-    law: &ApplicableLaw,
+    law: &ApplicablePolicy,
     jurisdiction: &'a JurisdictionRules,
 ) -> Option<&'a DomainId> {
     if law.home.can_reach(jurisdiction) && law.location.can_reach(jurisdiction) {

@@ -11,7 +11,7 @@ use super::set::PackRef;
 use super::signal::{AlgorithmVariant, Signal, SignalSet};
 use crate::ids::{DomainId, Jurisdiction};
 use crate::policy::lattice::{OriginQuotas, PrivacyEpsilon};
-use crate::policy::limits::{CountFloors, LimitKind};
+use crate::policy::limits::{LimitKind, PrivacyThresholds};
 use crate::policy::reason_code::ReasonCodeSet;
 use crate::policy::terms::{
     AgeAssurance, AgeBand, Consent, ListPurpose, LocalHour, PersonalizationToggle, ProfileRead,
@@ -195,8 +195,8 @@ impl Decision {
     }
 
     /// Returns the floors of the two places.
-    pub fn count_floors(&self) -> CountFloors {
-        self.policy.limits.count_floors()
+    pub fn privacy_thresholds(&self) -> PrivacyThresholds {
+        self.policy.limits.privacy_thresholds()
     }
 
     /// Returns the minimum diversity of the slate, from 0 to 1.

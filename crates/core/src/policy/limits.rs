@@ -113,8 +113,8 @@ impl LimitValues {
     }
 
     /// Returns `k_min` with the two supports.
-    pub fn count_floors(&self) -> CountFloors {
-        CountFloors { k_min: self.get(LimitKind::KMin), support: self.support_floor() }
+    pub fn privacy_thresholds(&self) -> PrivacyThresholds {
+        PrivacyThresholds { k_min: self.get(LimitKind::KMin), support: self.support_floor() }
     }
 
     /// Returns whether a pack names this number itself.
@@ -140,14 +140,14 @@ impl Default for SupportFloor {
 
 /// The fewest people behind the counts that a ranking reads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct CountFloors {
+pub struct PrivacyThresholds {
     /// The number from which all events and all items count.
     pub k_min: u32,
     /// The supports that the packs name.
     pub support: SupportFloor,
 }
 
-impl CountFloors {
+impl PrivacyThresholds {
     /// Returns the floor of ordinary items. It lies below `k_min` only if no pack raises that.
     pub fn for_ordinary_items(self) -> SupportFloor {
         if self.k_min > LimitKind::KMin.built_in() {
@@ -163,9 +163,9 @@ impl CountFloors {
     }
 }
 
-impl Default for CountFloors {
+impl Default for PrivacyThresholds {
     fn default() -> Self {
-        LimitValues::default().count_floors()
+        LimitValues::default().privacy_thresholds()
     }
 }
 
@@ -178,7 +178,7 @@ impl Strictness for SupportFloor {
     }
 }
 
-impl Strictness for CountFloors {
+impl Strictness for PrivacyThresholds {
     fn meet(&self, other: &Self) -> Self {
         Self { k_min: self.k_min.max(other.k_min), support: self.support.meet(&other.support) }
     }

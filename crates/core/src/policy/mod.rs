@@ -45,16 +45,16 @@ pub use file::{
     PackTransfer, REVIEW_GRACE_DAYS, STRICT_ID, TranslationNote,
 };
 pub use lattice::{OriginQuotas, PrivacyEpsilon, Ratio, Strictness, StrictnessChange};
-pub use limits::{CountFloors, LimitKind, LimitValues, PackLimits, SupportFloor};
+pub use limits::{LimitKind, LimitValues, PackLimits, PrivacyThresholds, SupportFloor};
 pub use reason_code::{ReasonCode, ReasonCodeSet};
 pub use rule::{
     AgeBound, HourRange, LegalSource, PackRule, RuleConditions, RuleTerms, SignalCap, YEARS_MAX,
 };
 pub use set::{
-    ApplicableLaw, FieldChange, JurisdictionRules, PackRef, PackResolution, PackSet, PackSetError,
-    PackSetErrorKind, PackSetErrors, PackSource, PackWarning, PlaceChange, PlaceRetention,
-    ResolvedPack, SharingLaw, StrictReason, Suspension, SuspensionScope, SuspensionTarget,
-    WarningKind, compare_sets, describe_gaps, diff_packs, diff_sets,
+    ApplicablePolicy, FieldChange, JurisdictionRules, PackRef, PackResolution, PackSet,
+    PackSetError, PackSetErrorKind, PackSetErrors, PackSource, PackWarning, PlaceChange,
+    PlaceRetention, ResolvedPack, SharingLaw, StrictReason, Suspension, SuspensionScope,
+    SuspensionTarget, WarningKind, compare_sets, describe_gaps, diff_packs, diff_sets,
 };
 pub use signal::{AlgorithmVariant, Signal, SignalSet};
 pub use terms::{

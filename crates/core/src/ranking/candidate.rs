@@ -135,7 +135,7 @@ impl CandidateTable {
         &self.indices
     }
 
-    /// Returns the weighted sum of each item's scores and bounds. It adds them in the order of [`Self::list_scores`].
+    /// Returns the weighted sum of each item's scores and bounds. It adds them in the order of [`Self::scores_for`].
     pub fn sum_scores(&self, weigh_source: impl Fn(&str) -> f32) -> Vec<f32> {
         let mut sums = vec![0.0; self.indices.len()];
         let weighted = self.list_columns().map(|(source, cells)| (cells, weigh_source(source)));
@@ -148,7 +148,7 @@ impl CandidateTable {
     }
 
     /// Returns the scores of an item.
-    pub fn list_scores(&self, index: ItemIndex) -> impl Iterator<Item = SourceScore> {
+    pub fn scores_for(&self, index: ItemIndex) -> impl Iterator<Item = SourceScore> {
         let place = self.indices.binary_search(&index).ok();
         self.list_columns().filter_map(move |(source, cells)| {
             let ScoreCell { score, signal, has_score } = cells[place?];

@@ -73,7 +73,7 @@ impl SlateConstraints {
         let diversity = (reached < self.diversity).then_some(diversity);
         let quota = RemainingQuotas::new(&self.origin_quotas, indices.len());
         let found = |place: &str| {
-            indices.iter().filter(|index| is_from_place(catalog, **index, place)).count()
+            indices.iter().filter(|index| has_origin(catalog, **index, place)).count()
         };
         let short = quota.remaining.iter().filter(|(place, wanted)| found(place) < **wanted);
         let origins = short.map(|(place, _)| UnmetConstraint::Origin {
@@ -86,7 +86,7 @@ impl SlateConstraints {
 }
 
 /// Returns whether an item comes from a place, or from a part of it.
-pub(crate) fn is_from_place(catalog: &dyn ItemLookup, index: ItemIndex, place: &str) -> bool {
+pub(crate) fn has_origin(catalog: &dyn ItemLookup, index: ItemIndex, place: &str) -> bool {
     catalog.metadata(index).is_some_and(|item| is_item_from(item, place))
 }
 
@@ -136,14 +136,14 @@ impl<'a> RemainingQuotas<'a> {
     /// Returns the quotas that remain after an item is added.
     pub(super) fn after_adding(&self, catalog: &dyn ItemLookup, index: ItemIndex) -> Self {
         let left = |(place, wanted): (&&'a str, &usize)| {
-            (*place, wanted.saturating_sub(usize::from(is_from_place(catalog, index, place))))
+            (*place, wanted.saturating_sub(usize::from(has_origin(catalog, index, place))))
         };
         Self { remaining: self.remaining.iter().map(left).collect() }
     }
 
     /// Returns whether an item comes from a place with a quota.
     pub(super) fn has_quota_for(&self, catalog: &dyn ItemLookup, index: ItemIndex) -> bool {
-        self.remaining.keys().any(|place| is_from_place(catalog, index, place))
+        self.remaining.keys().any(|place| has_origin(catalog, index, place))
     }
 
     /// Returns how much an item helps to fill the quotas.

@@ -35,7 +35,7 @@ pub use blend_search::{BlendTrial, PartScores};
 pub use calibration::{CategoryDistribution, calibration_divergence};
 pub use candidate::{Candidate, CandidateTable, ScoreCell, SourceScore};
 pub use category_paths::{CATEGORY_PATHS, LEVEL_SEPARATOR, expand_categories, spell_category};
-pub(crate) use constraints::is_from_place;
+pub(crate) use constraints::has_origin;
 pub use constraints::{SlateConstraints, UnmetConstraint, intra_list_diversity};
 pub use exploration::{ExplorationCandidate, ExplorationDraw, ExplorationOptions};
 pub use exploration_weights::{ItemTrial, weigh_item_trials};
@@ -49,8 +49,7 @@ pub use language::{is_in_language_range, tag_to_language, tag_to_language_key};
 pub use objectives::{ObjectiveContext, SlateObjectives};
 pub use pins::PinnedItem;
 pub use pipeline::{
-    RankingRequest, RankingResult, ScoredItem, SourceFailure, collect_scores, rank_grouped_items,
-    rank_items,
+    RankingRequest, RankingResult, ScoredItem, collect_scores, rank_grouped_items, rank_items,
 };
 pub use scorer::{CandidateScorer, LinearScorer, RankingParameter};
 pub use slate::{Slate, compose_slate};

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::constraints::is_from_place;
+use super::constraints::has_origin;
 use super::filter::combine_filters;
 use super::grouping::{ItemGrouping, SlateGroups};
 use super::pins::{append_later_pins, list_later_pins, place_pins};
@@ -53,9 +53,6 @@ type FoundItems = Vec<(ItemIndex, SourceScore)>;
 /// The source scores of each item of a slate.
 type ScoresByItem = BTreeMap<ItemIndex, Vec<SourceScore>>;
 
-/// The error of a source that failed.
-pub type SourceFailure = SourceError;
-
 /// An item of the result, with its score and the explanation.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ScoredItem {
@@ -79,13 +76,13 @@ impl ScoredItem {
 pub struct RankingResult {
     /// The items, best first under constraints and objectives. Without weighted objectives they are sorted by score.
     pub items: Vec<ScoredItem>,
-    /// The weights of the sources that scored shown items, and of the objectives that counted. They sum to 1, largest
-    /// first. Limits follow, with weight 0.
+    /// The weight of each source and objective that affected the result, largest first. The weights sum to 1. Limits
+    /// come last, with weight 0.
     pub main_parameters: Vec<RankingParameter>,
     /// The names of the sources that were asked.
     pub queried_sources: Vec<&'static str>,
     /// The errors of the sources that could not answer.
-    pub failures: Vec<SourceFailure>,
+    pub source_errors: Vec<SourceError>,
     /// The minimums that the slate misses.
     pub unmet_constraints: Vec<UnmetConstraint>,
     /// The items drawn at random, with their probabilities. They are logged in the home domain, and never sent
@@ -145,8 +142,8 @@ pub fn rank_grouped_items(
         groups: groups.as_ref(),
         later_pins: &later_pins,
     };
-    let (table, failures) = context.retrieve_candidates(Some(scorer));
-    context.build_result(scorer, table, failures)
+    let (table, source_errors) = context.retrieve_candidates(Some(scorer));
+    context.build_result(scorer, table, source_errors)
 }
 
 /// Returns the candidates that [`rank_items`] would choose from, each with the scores of all sources.
@@ -167,13 +164,13 @@ pub fn collect_scores(
         groups: None,
         later_pins: &[],
     };
-    let (mut table, _failures) = context.retrieve_candidates(None);
+    let (mut table, _source_errors) = context.retrieve_candidates(None);
     table.replace_bounds(&sources);
 
     table
         .indices()
         .iter()
-        .map(|&index| Candidate { index, source_scores: table.list_scores(index).collect() })
+        .map(|&index| Candidate { index, source_scores: table.scores_for(index).collect() })
         .collect()
 }
 
@@ -209,7 +206,7 @@ impl RankingContext<'_> {
     fn retrieve_candidates(
         &self,
         scorer: Option<&dyn CandidateScorer>,
-    ) -> (CandidateTable, Vec<SourceFailure>) {
+    ) -> (CandidateTable, Vec<SourceError>) {
         let sources: Vec<_> =
             self.sources.iter().copied().filter(|source| !source.only_reorders()).collect();
         let mut candidates = FoundItems::with_capacity(sources.len() * CANDIDATES_MIN / 2);
@@ -221,27 +218,27 @@ impl RankingContext<'_> {
             passing_items: None,
             groups: self.groups,
         };
-        let failures = search.run(&sources, &mut candidates);
+        let source_errors = search.run(&sources, &mut candidates);
 
         self.backfill_origin_quotas(&sources, &mut candidates);
         candidates.retain(|(index, _)| !self.later_pins.contains(index));
 
-        (CandidateTable::new(&candidates, &sources), failures)
+        (CandidateTable::new(&candidates, &sources), source_errors)
     }
 
-    /// Searches again for items from each place that has a quota and too few candidates to fill it.
+    /// Searches again for items from each origin that has a quota and too few candidates to fill it.
     fn backfill_origin_quotas(
         &self,
         sources: &[&dyn CandidateSource],
         candidates: &mut FoundItems,
     ) {
-        for (place, share) in &self.request.constraints.origin_quotas.0 {
+        for (origin, share) in &self.request.constraints.origin_quotas.0 {
             let wanted = share.ceil_count(self.request.limit);
 
             let mut local_items: BTreeSet<_> = candidates
                 .iter()
                 .map(|(index, _)| *index)
-                .filter(|&index| is_from_place(self.catalog, index, place))
+                .filter(|&index| has_origin(self.catalog, index, origin))
                 .collect();
             if let Some(groups) = self.groups {
                 let mut admit = groups.admit_once(&[]);
@@ -249,7 +246,7 @@ impl RankingContext<'_> {
             }
 
             // A search for rare items scans much of the catalog, so skip it if the catalog has no more of them.
-            if local_items.len() >= wanted.min(self.catalog.origin_items_max(place)) {
+            if local_items.len() >= wanted.min(self.catalog.origin_items_max(origin)) {
                 continue;
             }
 
@@ -257,7 +254,7 @@ impl RankingContext<'_> {
                 count: wanted,
                 scorer: None,
                 is_allowed: &|index| {
-                    is_from_place(self.catalog, index, place) && (self.is_allowed)(index)
+                    has_origin(self.catalog, index, origin) && (self.is_allowed)(index)
                 },
                 passing_items: None,
                 groups: self.groups,
@@ -272,7 +269,7 @@ impl RankingContext<'_> {
         &self,
         scorer: &dyn CandidateScorer,
         table: CandidateTable,
-        mut failures: Vec<SourceFailure>,
+        mut source_errors: Vec<SourceError>,
     ) -> RankingResult {
         let request = self.request;
         let SlateSelection { slate, tables, candidate_count } =
@@ -281,7 +278,7 @@ impl RankingContext<'_> {
         let spare_count = candidate_count.saturating_sub(indices.len());
 
         let mut scores = self.gather_scores(&indices, &tables);
-        failures.extend(self.reorder_slate(scorer, &mut indices, &mut scores));
+        source_errors.extend(self.reorder_slate(scorer, &mut indices, &mut scores));
 
         let mut pinned = place_pins(request, self.catalog, self.is_allowed, &mut indices);
         pinned.extend(append_later_pins(self.later_pins, request.limit, &mut indices));
@@ -322,7 +319,7 @@ impl RankingContext<'_> {
             main_parameters: self.main_parameters(scorer, &items),
             items,
             queried_sources: self.sources.iter().map(|source| source.name()).collect(),
-            failures,
+            source_errors,
             unmet_constraints,
             explored_items,
             has_more: spare_count > 0 || has_items_left_out,
@@ -336,7 +333,7 @@ impl RankingContext<'_> {
         for &index in indices {
             let mut scores = Vec::with_capacity(self.sources.len());
             for table in tables {
-                scores.extend(table.list_scores(index));
+                scores.extend(table.scores_for(index));
             }
             scores_by_item.insert(index, scores);
         }
@@ -353,7 +350,7 @@ impl RankingContext<'_> {
         scorer: &dyn CandidateScorer,
         indices: &mut Vec<ItemIndex>,
         scores: &mut ScoresByItem,
-    ) -> Vec<SourceFailure> {
+    ) -> Vec<SourceError> {
         let sources: Vec<_> =
             self.sources.iter().copied().filter(|source| source.only_reorders()).collect();
         if sources.is_empty() {
@@ -371,11 +368,12 @@ impl RankingContext<'_> {
             groups: None,
         };
         let mut found = FoundItems::new();
-        let failures = search.run(&sources, &mut found);
+        let source_errors = search.run(&sources, &mut found);
 
         for (index, score) in found {
             let item_scores = scores.entry(index).or_default();
-            // A source can return an item twice, for example if both the item and its SKU are popular.
+            // Keep one score per source, because a source can return an item twice, for example
+            // once as the item and once as its SKU.
             if item_scores.iter().all(|other| other.source != score.source) {
                 item_scores.push(score);
             }
@@ -389,7 +387,7 @@ impl RankingContext<'_> {
         moved.sort_by_key(|(position, _)| *position);
         indices.extend(moved.into_iter().map(|(_, index)| index));
 
-        failures
+        source_errors
     }
 
     /// Replaces some items of the slate with randomly drawn ones, and returns the draws.
@@ -495,14 +493,14 @@ impl CandidateSearch<'_> {
         mut self,
         sources: &[&dyn CandidateSource],
         candidates: &mut FoundItems,
-    ) -> Vec<SourceFailure> {
-        let mut failures = Vec::new();
+    ) -> Vec<SourceError> {
+        let mut source_errors = Vec::new();
         for &source in sources {
-            if let Err(failure) = self.query_source(source, candidates) {
-                failures.push(failure);
+            if let Err(error) = self.query_source(source, candidates) {
+                source_errors.push(error);
             }
         }
-        failures
+        source_errors
     }
 
     fn query_source(
@@ -511,7 +509,7 @@ impl CandidateSearch<'_> {
         candidates: &mut FoundItems,
     ) -> Result<(), SourceError> {
         let quota = match self.scorer {
-            Some(scorer) => scorer.count_candidates(source.name(), self.count),
+            Some(scorer) => scorer.candidate_quota(source.name(), self.count),
             None => self.count,
         };
         let wanted = if source.searches_all_items() { self.count.max(quota) } else { quota };

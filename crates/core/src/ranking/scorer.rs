@@ -31,7 +31,7 @@ pub trait CandidateScorer {
     }
 
     /// Returns the number of candidates that a source brings, `most` as a rule. A slate has at most a quarter of `most`.
-    fn count_candidates(&self, _source: &str, most: usize) -> usize {
+    fn candidate_quota(&self, _source: &str, most: usize) -> usize {
         most
     }
 

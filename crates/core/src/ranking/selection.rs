@@ -9,7 +9,7 @@ use super::grouping::SlateGroups;
 use super::slate::{compare_scored, to_indices};
 use super::{
     CandidateScorer, CandidateSource, CandidateTable, ItemIndex, ItemLookup, RankingRequest, Slate,
-    compose_slate, is_from_place,
+    compose_slate, has_origin,
 };
 
 /// The number of candidates that are always scored in addition to a full slate. They are a safety margin, because
@@ -123,7 +123,7 @@ fn select_shortlist(
         let best_local_items = scored
             .iter()
             .map(|(index, _)| *index)
-            .filter(|&index| is_from_place(catalog, index, place))
+            .filter(|&index| has_origin(catalog, index, place))
             .take(share.ceil_count(request.limit));
         shortlist.extend(best_local_items);
     }

@@ -277,8 +277,8 @@ fn a_source_that_fails_is_told_and_the_others_answer() {
     let whole = Given::new("b", &[], &[(1, 1.0)]);
     let ranking = ranked(&rules(&[], 10), &[&broken, &whole], &[], &catalog);
     assert_eq!(indices(&ranking), [1]);
-    assert_eq!(ranking.failures.len(), 1);
-    assert_eq!(ranking.failures[0].to_string(), "source a failed: no index");
+    assert_eq!(ranking.source_errors.len(), 1);
+    assert_eq!(ranking.source_errors[0].to_string(), "source a failed: no index");
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! The public value of a list, and the gaps in it between groups of users.
 
 use super::position_to_attention;
-use crate::ranking::{ItemIndex, ItemLookup, intra_list_diversity, is_from_place};
+use crate::ranking::{ItemIndex, ItemLookup, has_origin, intra_list_diversity};
 
 /// A creator with at most this many items in the catalog is small.
 const SMALL_CREATOR_ITEMS_MAX: usize = 5;
@@ -57,7 +57,7 @@ pub fn measure_list(
         novelty -= share_of(*row).log2();
         attention += weight;
         small += weight * f64::from(items.is_some_and(|items| items <= SMALL_CREATOR_ITEMS_MAX));
-        local += weight * f64::from(is_from_place(catalog, *row, country));
+        local += weight * f64::from(has_origin(catalog, *row, country));
     }
     let diversity = f64::from(intra_list_diversity(catalog, rows));
     Some([diversity, novelty / rows.len() as f64, small / attention, local / attention])

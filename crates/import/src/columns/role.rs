@@ -101,7 +101,7 @@ column_roles! {
     ExpiresAt "expires_at" "The time from which the item is not shown.",
     MinAge "min_age" "The lowest age, in years.",
     Adult "adult" "A flag for a lowest age of 18.",
-    BarredIn "barred_in" "The places where the item may not be shown.",
+    BarredIn "barred_in" "The jurisdictions where the item may not be shown.",
     Sensitive "sensitive" "The sensitive attributes that an interest in the item reveals.",
     Vector "vector" "The item's vector.",
     EditorialRank "editorial_rank" "The position in the editorial list.",

@@ -76,7 +76,7 @@ pub struct ItemRow {
     pub published_at: Option<String>,
     /// The end of the offer in RFC 3339.
     pub expires_at: Option<String>,
-    /// The places where the item may not be shown, as they are written.
+    /// The jurisdictions where the item may not be shown, as they are written.
     pub barred_in: Vec<String>,
     /// The sensitive attributes that an interest in the item reveals.
     pub sensitive: Vec<String>,

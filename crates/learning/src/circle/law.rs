@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bailiwick_core::circles::{LearningCircle, LearningCircles};
 use bailiwick_core::ids::{DomainId, Jurisdiction};
-use bailiwick_core::policy::{CountFloors, PackFile, PackSet, Strictness as _};
+use bailiwick_core::policy::{PackFile, PackSet, PrivacyThresholds, Strictness as _};
 use jiff::civil::Date;
 
 use super::{PlannedNoise, WIDE_COST_MAX};
@@ -139,9 +139,10 @@ impl LearningLaw<'_> {
     }
 
     /// Returns the strictest floors among the packs of a circle's domains. Their people are those who are learned from.
-    pub fn meet_floors(&self, circle: &LearningCircle) -> CountFloors {
-        let floors = circle.domains().iter().map(|domain| self.packs.find_floors(domain, self.day));
-        floors.fold(CountFloors::default(), |all, own| all.meet(&own))
+    pub fn meet_floors(&self, circle: &LearningCircle) -> PrivacyThresholds {
+        let thresholds =
+            circle.domains().iter().map(|domain| self.packs.find_floors(domain, self.day));
+        thresholds.fold(PrivacyThresholds::default(), |all, own| all.meet(&own))
     }
 
     fn join_by_name(&self, domains: &BTreeSet<DomainId>) -> Vec<CircleTerms> {
@@ -234,7 +235,7 @@ impl LearningLaw<'_> {
 
     fn can_reach(&self, place: &Jurisdiction, domain: &DomainId, epsilon: Option<f64>) -> bool {
         let is_within_bound = |epsilon: f64| {
-            let law = self.packs.resolve_law(place, place, self.day);
+            let law = self.packs.resolve_policy(place, place, self.day);
             let bound = law.policy.limits.dp_epsilon_max;
             !law.jurisdiction_unknown && bound.is_some_and(|bound| epsilon <= bound.get())
         };

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use bailiwick_core::policy::CountFloors;
+use bailiwick_core::policy::PrivacyThresholds;
 
 use super::{DomainLists, DomainSales, ItemSales, PopularItem, PopularList, RoughCounts};
 use crate::neighbors::{ItemNeighbors, Neighbor, keep_heaviest};
@@ -59,8 +59,8 @@ impl DomainLists {
 
     /// Returns these lists with those counts of other domains that meet this domain's floors.
     #[must_use]
-    pub fn mix_with(&self, received: &[ReceivedLists<'_>], floors: CountFloors) -> Self {
-        let floor = floors.for_ordinary_items();
+    pub fn mix_with(&self, received: &[ReceivedLists<'_>], thresholds: PrivacyThresholds) -> Self {
+        let floor = thresholds.for_ordinary_items();
         let item_count = self.user_counts.len();
         let mix = |select: fn(&Self) -> &ItemNeighbors| {
             let tables = received.iter().map(|other| ReceivedTable {
@@ -82,7 +82,7 @@ impl DomainLists {
             baskets: mix(|lists| &lists.baskets),
             sales: mix_sales(&self.sales, item_count, &floored),
             rough: mix_rough_counts(&self.rough, &floored),
-            popular: mix_popular(&self.popular, received, floors),
+            popular: mix_popular(&self.popular, received, thresholds),
             return_rate: self.return_rate.or(floored.iter().find_map(|it| it.lists.return_rate)),
             languages: self.languages.clone(),
         }
@@ -157,13 +157,13 @@ fn mix_lists(own: Vec<Neighbor>, received: Vec<Vec<Neighbor>>) -> Vec<Neighbor> 
 fn mix_popular(
     own: &PopularList,
     received: &[ReceivedLists<'_>],
-    floors: CountFloors,
+    thresholds: PrivacyThresholds,
 ) -> PopularList {
     let mut usable = Vec::new();
     let mut leading_weight = 0.0;
     for other in received {
-        let has_floor = other.lists.has_floor(floors.for_ordinary_items());
-        let users_min = if has_floor { 0 } else { floors.for_sensitive_items().item_min };
+        let has_floor = other.lists.has_floor(thresholds.for_ordinary_items());
+        let users_min = if has_floor { 0 } else { thresholds.for_sensitive_items().item_min };
         let counts = other.lists.popular.as_slice().iter().filter(|it| it.users >= users_min);
         let counts = counts
             .filter_map(|it| Some(PopularItem { item: renumber(other.numbers, it.item)?, ..*it }));
@@ -264,10 +264,10 @@ mod tests {
         own_users: u32,
         received: &DomainLists,
         numbers: &[Option<u32>],
-        floors: CountFloors,
+        thresholds: PrivacyThresholds,
     ) -> [Vec<u32>; 2] {
         let mixed = build_lists(1, own_users)
-            .mix_with(&[ReceivedLists { lists: received, numbers }], floors);
+            .mix_with(&[ReceivedLists { lists: received, numbers }], thresholds);
         assert!(mixed.has_sound_weights());
         [
             mixed.adjacent.neighbors_of(0).iter().map(|(item, _)| *item).collect(),
@@ -278,14 +278,15 @@ mod tests {
     #[test]
     fn a_domain_s_own_users_win_as_they_grow_however_large_the_sender_is() {
         let large = build_lists(2, 5000);
-        let mix = |own_users| mix_leaders(own_users, &large, &SAME_NUMBERS, CountFloors::default());
+        let mix =
+            |own_users| mix_leaders(own_users, &large, &SAME_NUMBERS, PrivacyThresholds::default());
         assert_eq!(mix(10), [[2, 1], [2, 1]]);
         assert_eq!(mix(120), [[1, 2], [1, 2]]);
     }
 
     #[test]
     fn a_count_below_the_receiver_s_floor_or_of_an_item_without_a_number_is_left_out() {
-        let strict = CountFloors { k_min: 50, ..CountFloors::default() };
+        let strict = PrivacyThresholds { k_min: 50, ..PrivacyThresholds::default() };
         assert_eq!(mix_leaders(60, &build_lists(2, 49), &SAME_NUMBERS, strict), [[1], [1]]);
         assert_eq!(mix_leaders(60, &build_lists(2, 50), &SAME_NUMBERS, strict), [[1, 2], [1, 2]]);
         assert_eq!(mix_leaders(60, &build_lists(2, 50), &SAME_NUMBERS[..2], strict), [[1], [1]]);

@@ -72,7 +72,7 @@ impl Ledger {
             )?;
         }
         let message = format!(
-            "{PLACE_SUSPENSIONS_MAX} suspensions of places hold in {domain}; suspend the whole domain, or lift one"
+            "{PLACE_SUSPENSIONS_MAX} suspensions of jurisdictions are in force in {domain}; suspend the whole domain, or lift one"
         );
         let is_whole = matches!(new.scope, SuspensionScope::Domain(_));
         require(is_whole || place_count < PLACE_SUSPENSIONS_MAX, LedgerRefusal::Conflict(message))

@@ -314,6 +314,6 @@ fn is_due(draft: &DraftRecord, now: UnixMillis) -> bool {
 fn lapse_reason(refusal: &LedgerRefusal) -> &'static str {
     match refusal {
         LedgerRefusal::TooFewApprovals { .. } => "an approver's key was revoked",
-        _ => "the law or the author's key has changed since the draft was written",
+        _ => "the policies or the author's key have changed since the draft was written",
     }
 }

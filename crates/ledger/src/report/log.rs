@@ -1,4 +1,4 @@
-//! The history of the law: who stated what, and when.
+//! The history of the policies: who stated what, and when.
 
 use bailiwick_core::ids::DomainId;
 use bailiwick_proto::store::machine_change::Change;

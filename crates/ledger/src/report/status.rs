@@ -47,7 +47,7 @@ impl Ledger {
     pub fn list_warnings(&self, now: UnixMillis) -> Vec<String> {
         let domains = self.domains().keys().filter_map(|domain| match self.staff.get(domain) {
             None => Some(format!(
-                "domain {domain} has no policy key, so any file in policies_dir changes its law; \
+                "domain {domain} has no policy key, so any file in policies_dir changes its policies; \
                  invite three people with `bailiwick staff invite`, or put their keys into pki/trust/owners.toml and run `bailiwick cluster trust`"
             )),
             Some(staff) if staff.wait_seconds < LOOSENING_WAIT_SECONDS => Some(format!(

@@ -1,6 +1,6 @@
 //! Each domain speaks only for itself.
 
-use bailiwick_proto::store::control_row::Row;
+use bailiwick_proto::store::control_record::Row;
 use bailiwick_proto::store::{PutDomain, RegisterNode};
 
 use super::*;

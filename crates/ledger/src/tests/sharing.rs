@@ -16,7 +16,7 @@ fn a_new_domain_shares_and_one_of_an_earlier_release_waits_for_its_operator() {
     let settings = PutDomain { domain: "in".into(), users_groups: 1, ..Default::default() };
     cluster
         .ledger
-        .record_unsigned(b"in", &bailiwick_proto::store::control_row::Row::Domain(settings));
+        .record_unsigned(b"in", &bailiwick_proto::store::control_record::Row::Domain(settings));
     for (name, is_of_today) in [("eu", true), ("us", false), ("in", true)] {
         let signer = signer_of(name);
         let sign = if is_of_today {

@@ -101,7 +101,7 @@ impl LogVersion {
     /// Later receipt keys of a domain, and new data keys of its users.
     pub const NEW_KEYS: Self = Self(13);
     /// Users groups that a restore has divided.
-    pub const DIVIDED_GROUPS: Self = Self(13);
+    pub const SHARD_SPLIT: Self = Self(13);
 
     /// The times of an item's earlier purchases in a profile.
     pub const PURCHASE_TIMES: Self = Self(14);
@@ -142,7 +142,7 @@ impl LogVersion {
     pub const SHOP_HISTORY: Self = Self(15);
     /// A visitor's slice has a key of its own. Renamed ids are linked, late events follow their person, and a purpose has a
     /// switch.
-    pub const ROW_OWNERS: Self = Self(15);
+    pub const RECORD_OWNERS: Self = Self(15);
     /// An event counts for popularity on its own day, and half after 10 days.
     pub const EVENT_DAYS: Self = Self(15);
     /// An item's vector has more than 2,048 values.

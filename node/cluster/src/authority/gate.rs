@@ -28,7 +28,7 @@ use crate::control::{
     ControlKey, ControlState, SnapshotAudit, check_control_proposal, decode_control_command,
     domain_key_row,
 };
-use crate::proofs::{CatalogRules, DomainKeyRow, RefusalCounters, RefusalKind};
+use crate::proofs::{CatalogRules, DomainKeyRecord, RefusalCounters, RefusalKind};
 use crate::replication::{RaftGroup, RaftGroups};
 
 type AuditResult = Result<(), Box<dyn std::error::Error>>;
@@ -295,7 +295,7 @@ impl MessageGate {
 
 /// Returns whether a domain has ever proven a command to this replica of a global group.
 fn has_domain_keys(group: &RaftGroup, catalog: &CatalogRules) -> bool {
-    let key_rows: &[DomainKeyRow] = match group.id() {
+    let key_rows: &[DomainKeyRecord] = match group.id() {
         GroupId::Control => &[domain_key_row],
         GroupId::Catalog(_) => catalog.key_rows,
         GroupId::Users { .. } => &[],
@@ -303,7 +303,7 @@ fn has_domain_keys(group: &RaftGroup, catalog: &CatalogRules) -> bool {
     let is_empty = |prefix: &[u8]| {
         group.reader().scan_prefix(prefix, None, 1).is_ok_and(|keys| keys.is_empty())
     };
-    key_rows.iter().any(|key_row| !is_empty(&key_row("")))
+    key_rows.iter().any(|key_record| !is_empty(&key_record("")))
 }
 
 /// Returns the domain whose key a row of a global group holds.

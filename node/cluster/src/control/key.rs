@@ -1,6 +1,6 @@
 //! The schema of the control group: all kinds of rows, and their keys.
 
-/// The key of a row. Its first byte is the kind. Each value is a `ControlRow`, except that of [`Self::DomainKey`].
+/// The key of a row. Its first byte is the kind. Each value is a `ControlRecord`, except that of [`Self::DomainKey`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ControlKey<'a> {
     /// `p` + pack + 0 + version

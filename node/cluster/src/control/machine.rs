@@ -8,7 +8,7 @@ use bailiwick_core::ids::GroupId;
 use bailiwick_ledger::{DomainKey, Ledger, LedgerRefusal, read_stated_key};
 use bailiwick_proto::failure::{CodedFailure, Failure};
 use bailiwick_proto::store::control_command::Change as Command;
-use bailiwick_proto::store::control_row::Row;
+use bailiwick_proto::store::control_record::Row;
 use bailiwick_proto::store::statement_body::Content;
 use bailiwick_proto::store::{
     ControlCommand, ControlOutcome, DomainStatement, MachineChange, SetClusterVersion,

@@ -133,14 +133,17 @@ pub(super) fn find_later_version(
         }) => return Some((LogVersion::SHARING, "statements about sharing")),
         Content::Machine(_) => return Some(machines),
         Content::Settings(settings) if settings.is_divided => {
-            return Some((LogVersion::DIVIDED_GROUPS, "divided groups"));
+            return Some((LogVersion::SHARD_SPLIT, "divided groups"));
         }
         Content::SettleStatement(_) => {
             return Some((LogVersion::DOMAIN_ORDER, "statements in a domain's own order"));
         }
         Content::PackFile(pack) => pack.source,
         Content::FirstStaff(first) if bailiwick_ledger::has_only_hosts(&first) => {
-            return Some((LogVersion::HOSTS_WITHOUT_STAFF, "hosted places without policy keys"));
+            return Some((
+                LogVersion::HOSTS_WITHOUT_STAFF,
+                "hosted jurisdictions without policy keys",
+            ));
         }
         Content::FirstStaff(first) => return (!first.hosts.is_empty()).then_some(hosts),
         Content::Staff(signed) => {

@@ -1,7 +1,7 @@
 //! Reads and writes one row of the control group.
 
-use bailiwick_proto::store::ControlRow;
-use bailiwick_proto::store::control_row::Row;
+use bailiwick_proto::store::ControlRecord;
+use bailiwick_proto::store::control_record::Row;
 use bailiwick_raft::store::machine::StateView;
 use prost::Message as _;
 
@@ -11,7 +11,7 @@ use super::key::ControlKey;
 pub const FORMAT: u32 = 1;
 
 pub(super) fn read_row(view: &StateView<'_>, key: ControlKey<'_>) -> Option<Row> {
-    view.get(&key.to_bytes()).and_then(|row| ControlRow::decode(row).ok()?.row)
+    view.get(&key.to_bytes()).and_then(|row| ControlRecord::decode(row).ok()?.row)
 }
 
 pub(super) fn put_row(
@@ -19,6 +19,6 @@ pub(super) fn put_row(
     key: ControlKey<'_>,
     row: Row,
 ) -> Result<(), String> {
-    let row = ControlRow { format: FORMAT, row: Some(row) };
+    let row = ControlRecord { format: FORMAT, row: Some(row) };
     view.put(&key.to_bytes(), row.encode_to_vec()).map_err(|refusal| refusal.to_string())
 }

@@ -4,7 +4,7 @@
 use bailiwick_ledger::Ledger;
 use bailiwick_proto::peer::LedgerHead;
 use bailiwick_proto::store::DomainStatement;
-use bailiwick_proto::store::control_row::Row;
+use bailiwick_proto::store::control_record::Row;
 use bailiwick_raft::store::machine::KeyValue;
 
 use super::key::ControlKey;
@@ -56,7 +56,7 @@ mod tests {
     use bailiwick_core::ids::UnixMillis;
     use bailiwick_ledger::{DomainSigner, SigningKey};
     use bailiwick_proto::store::statement_body::Content;
-    use bailiwick_proto::store::{ControlRow, LedgerEntry, PutDomain};
+    use bailiwick_proto::store::{ControlRecord, LedgerEntry, PutDomain};
     use prost::Message as _;
 
     use super::*;
@@ -64,7 +64,7 @@ mod tests {
     fn row(key: Vec<u8>, row: Row) -> KeyValue {
         KeyValue {
             key: key.into(),
-            value: ControlRow { format: 1, row: Some(row) }.encode_to_vec().into(),
+            value: ControlRecord { format: 1, row: Some(row) }.encode_to_vec().into(),
         }
     }
 

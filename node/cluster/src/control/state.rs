@@ -8,8 +8,8 @@ use bailiwick_core::placement::NodeLocation;
 use bailiwick_core::policy::PackSet;
 use bailiwick_ledger::{DomainRecord, Ledger, NodeRecord};
 use bailiwick_proto::edge::Issuer;
-use bailiwick_proto::store::control_row::Row;
-use bailiwick_proto::store::{ControlRow, DomainLearning, DomainStatement};
+use bailiwick_proto::store::control_record::Row;
+use bailiwick_proto::store::{ControlRecord, DomainLearning, DomainStatement};
 use bailiwick_raft::store::StoreError;
 use bailiwick_raft::store::machine::StateReader;
 use bytes::Bytes;
@@ -21,7 +21,7 @@ use super::learning::adopt_shared_row;
 use super::verdicts::VerdictCache;
 
 /// The number of rows read at a time.
-const ROWS_PER_PAGE: usize = 500;
+const RECORDS_PER_PAGE: usize = 500;
 
 /// The cluster's state at one moment.
 #[derive(Debug, Clone)]
@@ -205,7 +205,7 @@ impl ControlState {
         let mut ledger = Ledger::default();
         let mut after = None::<Bytes>;
         loop {
-            let page = reader.scan_prefix(&[], after.as_deref(), ROWS_PER_PAGE)?;
+            let page = reader.scan_prefix(&[], after.as_deref(), RECORDS_PER_PAGE)?;
             let Some(last) = page.last() else { break };
             after = Some(last.key.clone());
             // The keys of unsigned rows sort before those of entries.
@@ -216,7 +216,7 @@ impl ControlState {
                         .map_err(|why| StoreError::Halted { why: why.to_string() })?,
                     Some(other) => {
                         ledger.record_unsigned(&row.key, &other);
-                        fresh.apply_row(other);
+                        fresh.apply_record(other);
                     }
                     None => {}
                 }
@@ -243,7 +243,7 @@ impl ControlState {
             // Rows of the control group are never deleted, only replaced.
             let rows = changed.iter().filter_map(|(key, value)| decode_row(key, value.as_ref()?));
             for row in rows {
-                next.apply_row(row);
+                next.apply_record(row);
             }
             if !Arc::ptr_eq(&next.shared_ledger, ledger) {
                 next.adopt_ledger(Arc::clone(ledger));
@@ -256,12 +256,12 @@ impl ControlState {
 pub(super) fn decode_row(key: &[u8], value: &[u8]) -> Option<Row> {
     match ControlKey::from_bytes(key) {
         Some(ControlKey::DomainKey(_)) => None,
-        _ => ControlRow::decode(value).ok()?.row,
+        _ => ControlRecord::decode(value).ok()?.row,
     }
 }
 
 impl ControlView {
-    fn apply_row(&mut self, row: Row) {
+    fn apply_record(&mut self, row: Row) {
         match row {
             Row::ClusterVersion(version) => {
                 self.cluster_version = version.version;

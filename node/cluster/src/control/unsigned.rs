@@ -1,7 +1,7 @@
 //! Packs, nodes and domains in a log from before the ledger. Each rule must give the rows that release 0.1 gives.
 
 use bailiwick_core::policy::PackFile;
-use bailiwick_proto::store::control_row::Row;
+use bailiwick_proto::store::control_record::Row;
 use bailiwick_proto::store::{PutDomain, PutPack, RegisterNode};
 use bailiwick_raft::store::machine::StateView;
 
@@ -41,7 +41,7 @@ pub(super) fn put_domain(mut settings: PutDomain, view: &mut StateView<'_>) -> W
     let key = ControlKey::Domain(domain.as_str());
     match read_row(view, key) {
         Some(Row::Domain(stored)) if stored.users_groups != settings.users_groups => {
-            Err(format!("{domain} has {} users groups; their number is fixed", stored.users_groups))
+            Err(format!("{domain} has {} user shards; their number is fixed", stored.users_groups))
         }
         _ => write_row(view, key, Row::Domain(settings)),
     }

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use bailiwick_core::ids::DomainId;
-use bailiwick_core::policy::{CountFloors, SharingLaw};
+use bailiwick_core::policy::{PrivacyThresholds, SharingLaw};
 use jiff::civil::Date;
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 
@@ -18,7 +18,7 @@ pub struct LawVerdicts {
     /// Whether a domain may hold what was learned under some terms, by their encoding.
     pub may_hold: HashMap<(Vec<u8>, DomainId), bool>,
     /// The strictest floors among the packs of this node's domain.
-    pub floors: Option<CountFloors>,
+    pub thresholds: Option<PrivacyThresholds>,
     /// What the packs of each domain say about sharing.
     pub sharing: HashMap<DomainId, Arc<SharingLaw>>,
 }

@@ -111,7 +111,7 @@ impl LawLeases {
     }
 
     /// Renews the lease on a domain's law, from the moment at which the domain was asked.
-    pub fn renew_lease(&self, domain: &DomainId, asked_at: Moment) {
-        self.state.lock().by_domain.insert(domain.clone(), Some(asked_at));
+    pub fn renew_lease(&self, domain: &DomainId, requested_at: Moment) {
+        self.state.lock().by_domain.insert(domain.clone(), Some(requested_at));
     }
 }

@@ -13,8 +13,8 @@ use bailiwick_base::clock::{Clock, steady_ticks};
 use bailiwick_base::injected_bug;
 use bailiwick_core::ids::{DomainId, Jurisdiction, UnixMillis};
 use bailiwick_core::policy::{
-    ApplicableLaw, CountFloors, JurisdictionRules, LimitKind, PackSet, SharingLaw, Strictness as _,
-    SupportFloor,
+    ApplicablePolicy, JurisdictionRules, LimitKind, PackSet, PrivacyThresholds, SharingLaw,
+    Strictness as _, SupportFloor,
 };
 use bailiwick_ledger::{Ledger, RetentionLaw};
 use jiff::civil::Date;
@@ -47,7 +47,7 @@ pub struct PolicyResolver {
 struct ResolverCache {
     packs: Option<Arc<PackSet>>,
     day: Option<Date>,
-    pairs: HashMap<(Jurisdiction, Jurisdiction), Arc<ApplicableLaw>>,
+    pairs: HashMap<(Jurisdiction, Jurisdiction), Arc<ApplicablePolicy>>,
 }
 
 impl PolicyResolver {
@@ -141,17 +141,24 @@ impl PolicyResolver {
     }
 
     /// Returns the strictest floors among the packs of this domain. They hold without a lease too.
-    pub fn find_floors(&self, now: UnixMillis) -> CountFloors {
+    pub fn find_floors(&self, now: UnixMillis) -> PrivacyThresholds {
         let view = self.control.view();
         let day = now.utc_date().unwrap_or_default();
         let mut verdicts = view.verdicts.lock_day(day);
-        *verdicts.floors.get_or_insert_with(|| view.packs.find_floors(&self.domain, day))
+        *verdicts.thresholds.get_or_insert_with(|| view.packs.find_floors(&self.domain, day))
     }
 
     /// Returns the floors under which this domain releases counts to a reader, whose own packs may ask for more.
-    pub fn find_release_floors(&self, of_reader: CountFloors, now: UnixMillis) -> CountFloors {
+    pub fn release_thresholds(
+        &self,
+        of_reader: PrivacyThresholds,
+        now: UnixMillis,
+    ) -> PrivacyThresholds {
         if injected_bug!(NoCountRelease) {
-            return CountFloors { k_min: 1, support: SupportFloor { item_min: 1, pair_min: 1 } };
+            return PrivacyThresholds {
+                k_min: 1,
+                support: SupportFloor { item_min: 1, pair_min: 1 },
+            };
         }
         self.find_floors(now).meet(&of_reader)
     }
@@ -192,10 +199,10 @@ impl PolicyResolver {
     /// Returns the law that a decision must obey: a place is STRICT without a lease on each domain that may change it.
     pub fn apply_leases(
         &self,
-        known: &Arc<ApplicableLaw>,
+        known: &Arc<ApplicablePolicy>,
         home: &Jurisdiction,
         location: &Jurisdiction,
-    ) -> Arc<ApplicableLaw> {
+    ) -> Arc<ApplicablePolicy> {
         if self.leases.are_all_held() {
             return Arc::clone(known);
         }
@@ -205,7 +212,7 @@ impl PolicyResolver {
         };
         match (find_strict(home, &known.home), find_strict(location, &known.location)) {
             (None, None) => Arc::clone(known),
-            (home, location) => Arc::new(ApplicableLaw::new(
+            (home, location) => Arc::new(ApplicablePolicy::new(
                 home.unwrap_or_else(|| known.home.clone()),
                 location.unwrap_or_else(|| known.location.clone()),
             )),
@@ -231,9 +238,9 @@ impl PolicyResolver {
         home: &Jurisdiction,
         location: &Jurisdiction,
         now: UnixMillis,
-    ) -> Arc<ApplicableLaw> {
+    ) -> Arc<ApplicablePolicy> {
         if self.lease_left().is_zero() {
-            return Arc::new(PackSet::empty().resolve_law(home, location, Date::ZERO));
+            return Arc::new(PackSet::empty().resolve_policy(home, location, Date::ZERO));
         }
         self.resolve_last_known(home, location, now)
     }
@@ -244,16 +251,16 @@ impl PolicyResolver {
         home: &Jurisdiction,
         location: &Jurisdiction,
         now: UnixMillis,
-    ) -> Arc<ApplicableLaw> {
+    ) -> Arc<ApplicablePolicy> {
         let Some(day) = now.utc_date() else {
-            return Arc::new(PackSet::empty().resolve_law(home, location, Date::ZERO));
+            return Arc::new(PackSet::empty().resolve_policy(home, location, Date::ZERO));
         };
         let packs = Arc::clone(&self.control.view().packs);
         let mut cache = self.cache.lock();
         cache.reset_if_changed(&packs, day);
         let pair = (home.clone(), location.clone());
         let law = cache.pairs.entry(pair);
-        Arc::clone(law.or_insert_with(|| Arc::new(packs.resolve_law(home, location, day))))
+        Arc::clone(law.or_insert_with(|| Arc::new(packs.resolve_policy(home, location, day))))
     }
 }
 

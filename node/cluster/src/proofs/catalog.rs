@@ -11,7 +11,7 @@ use bailiwick_raft::store::machine::{
 use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
 
-use super::{DomainKeyRow, RefusalCounters, RefusalKind, open_proven_command};
+use super::{DomainKeyRecord, RefusalCounters, RefusalKind, open_proven_command};
 
 /// All that the checks of authority need to know of the catalog.
 #[derive(Clone, Copy)]
@@ -21,9 +21,9 @@ pub struct CatalogRules {
     /// Checks that a command is a node's to propose.
     pub check_proposal: fn(&NodeName, &[u8]) -> Result<(), String>,
     /// The places that a domain's key has in any log version.
-    pub key_rows: &'static [DomainKeyRow],
+    pub key_rows: &'static [DomainKeyRecord],
     /// Moves the domains' keys if the log's version asks for it, and returns their place.
-    pub settle_key_rows: fn(LogVersion, &mut StateView<'_>) -> DomainKeyRow,
+    pub settle_key_rows: fn(LogVersion, &mut StateView<'_>) -> DomainKeyRecord,
     /// Returns the domain whose key a row holds.
     pub find_key_domain: fn(&KeyValue) -> Option<&str>,
 }
@@ -42,8 +42,8 @@ pub struct ProofCheckingMachine {
 
 impl StateMachine for ProofCheckingMachine {
     fn apply(&self, at: CommandPosition, command: &[u8], view: &mut StateView<'_>) -> Vec<u8> {
-        let key_row = (self.rules.settle_key_rows)(at.log_version, view);
-        match open_proven_command(&self.group, at, command, key_row, view) {
+        let key_record = (self.rules.settle_key_rows)(at.log_version, view);
+        match open_proven_command(&self.group, at, command, key_record, view) {
             Ok((command, _)) => self.catalog.apply(at, command, view),
             Err(why) => {
                 let entry = format!("entry {}", at.index);

@@ -7,7 +7,7 @@ use std::borrow::Cow;
 
 use bailiwick_core::ranking::{AttributeCondition, ItemMetadata};
 use bailiwick_learning::TextIndex;
-use bailiwick_proto::store::ItemRow;
+use bailiwick_proto::store::StoredItem;
 use bailiwick_proto::validate::{AttributeAccess, normalize_text};
 
 /// The names of the attributes that are hidden from one caller.
@@ -43,7 +43,7 @@ impl<'a> AttributeMask<'a> {
         condition
     }
 
-    pub(super) fn mask_row(self, mut row: ItemRow) -> ItemRow {
+    pub(super) fn mask_row(self, mut row: StoredItem) -> StoredItem {
         row.attributes.retain(|name, _| self.is_visible(name));
         let of_skus = row.skus.iter_mut().map(|sku| &mut sku.attributes);
         for attributes in of_skus.chain([&mut row.typed_attributes]) {

@@ -5,22 +5,22 @@
 //! command of version 13 moves the keys. A domain whose key was overwritten gets it back with its next command. Each
 //! replica has compared that command's key with its `trust.toml`.
 
-use bailiwick_proto::store::SkuOwnerRow;
+use bailiwick_proto::store::SkuOwnerRecord;
 use bailiwick_raft::store::machine::{KeyValue, StateView};
 use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
 
 use super::key::CatalogKey;
-use super::rows::FORMAT;
+use super::records::FORMAT;
 
 /// The function that names the row of a domain's key.
-type DomainKeyRow = fn(&str) -> Vec<u8>;
+type DomainKeyRecord = fn(&str) -> Vec<u8>;
 
 /// The rows that the move of the keys reads at a time.
-pub const ROWS_PER_PAGE: usize = 4096;
+pub const RECORDS_PER_PAGE: usize = 4096;
 
 /// The places of a domain's key: from log version 13 on, and before.
-pub const KEY_ROWS: [DomainKeyRow; 2] = [own_row, former_row];
+pub const KEY_ROWS: [DomainKeyRecord; 2] = [own_row, former_row];
 
 fn own_row(domain: &str) -> Vec<u8> {
     CatalogKey::DomainKey(domain).to_bytes()
@@ -32,7 +32,7 @@ fn former_row(domain: &str) -> Vec<u8> {
 
 /// Returns the item in the row of a SKU. `None` if the row holds a domain's key.
 pub(super) fn decode_sku_owner(value: &[u8]) -> Option<String> {
-    let row = SkuOwnerRow::decode(value).ok()?;
+    let row = SkuOwnerRecord::decode(value).ok()?;
     // The decoder skips unknown fields, so it accepts some keys.
     (row.format == FORMAT && row.encoded_len() == value.len()).then_some(row.item)
 }
@@ -47,7 +47,7 @@ pub fn find_key_domain(row: &KeyValue) -> Option<&str> {
 }
 
 /// Moves the keys if the log's version asks for it. Returns their place.
-pub fn settle_key_rows(log_version: LogVersion, view: &mut StateView<'_>) -> DomainKeyRow {
+pub fn settle_key_rows(log_version: LogVersion, view: &mut StateView<'_>) -> DomainKeyRecord {
     // A leader could lower the log's version, so keys that have moved stay where they are.
     if !view.scan_prefix(&own_row(""), None, 1).is_empty() {
         return own_row;
@@ -55,7 +55,7 @@ pub fn settle_key_rows(log_version: LogVersion, view: &mut StateView<'_>) -> Dom
     if log_version < LogVersion::DOMAIN_KEY_ROWS {
         return former_row;
     }
-    let mut page = view.scan_prefix(&former_row(""), None, ROWS_PER_PAGE);
+    let mut page = view.scan_prefix(&former_row(""), None, RECORDS_PER_PAGE);
     while let Some(last) = page.last() {
         for row in &page {
             if let Some(domain) = find_key_domain(row)
@@ -64,7 +64,7 @@ pub fn settle_key_rows(log_version: LogVersion, view: &mut StateView<'_>) -> Dom
                 view.delete(&row.key);
             }
         }
-        page = view.scan_prefix(&former_row(""), Some(&last.key), ROWS_PER_PAGE);
+        page = view.scan_prefix(&former_row(""), Some(&last.key), RECORDS_PER_PAGE);
     }
     own_row
 }

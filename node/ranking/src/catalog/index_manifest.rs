@@ -8,7 +8,7 @@ use prost::Message as _;
 
 use super::key::CatalogKey;
 use super::machine::read_space;
-use super::rows::FORMAT;
+use super::records::FORMAT;
 
 const HASH_BYTES: usize = 32;
 /// The most bytes of a file that nodes are asked to fetch.

@@ -1,4 +1,4 @@
-//! The catalog's state in memory, and its updates from changed rows.
+//! The catalog's state in memory, and its updates from changed records.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -10,7 +10,7 @@ use bailiwick_core::ids::{ItemId, UnixMillis};
 use bailiwick_core::ranking::{ItemIndex, ItemMetadata};
 use bailiwick_learning::TextIndex;
 use bailiwick_proto::store::{
-    GenerationManifest, ItemRow, NamedRowRow, PrivateAttributesRow, SpaceRow,
+    GenerationManifest, NamedRowRecord, PrivateAttributesRecord, SpaceRecord, StoredItem,
 };
 use bailiwick_proto::validate::{AttributeAccess, NamedRow, validate_row};
 use bytes::Bytes;
@@ -19,7 +19,7 @@ use prost::Message as _;
 use super::columns::ItemColumns;
 use super::key::CatalogKey;
 use super::recency::UploadTimes;
-use super::rows;
+use super::records;
 use super::series::SeriesIndex;
 use super::vector_mean::VectorSum;
 use super::vector_share::VectorShare;
@@ -91,11 +91,11 @@ impl CatalogState {
         within.map(|(_, count)| count).sum()
     }
 
-    pub(super) fn apply_row(&mut self, key: &[u8], value: Option<&Bytes>) {
+    pub(super) fn apply_record(&mut self, key: &[u8], value: Option<&Bytes>) {
         match (CatalogKey::from_bytes(key), value) {
             (Some(CatalogKey::Space), Some(value)) => {
-                if let Ok(row) = SpaceRow::decode(value.clone()) {
-                    self.open_vector_space(row);
+                if let Ok(stored) = SpaceRecord::decode(value.clone()) {
+                    self.open_vector_space(stored);
                 }
             }
             (Some(CatalogKey::Generation), Some(value)) => {
@@ -103,9 +103,9 @@ impl CatalogState {
                     GenerationManifest::decode(value.clone()).ok().map(Arc::new);
             }
             (Some(CatalogKey::Generation), None) => self.published_generation = None,
-            (Some(CatalogKey::Item(_)), Some(value)) => match ItemRow::decode(value.clone()) {
-                Ok(row) => self.put_item(row),
-                Err(error) => tracing::error!(%error, "an item row can't be read"),
+            (Some(CatalogKey::Item(_)), Some(value)) => match StoredItem::decode(value.clone()) {
+                Ok(stored) => self.put_item(stored),
+                Err(error) => tracing::error!(%error, "an item's record can't be read"),
             },
             (Some(CatalogKey::Item(item)), None) => {
                 if let Ok(item) = ItemId::new(item) {
@@ -113,18 +113,18 @@ impl CatalogState {
                 }
             }
             (Some(CatalogKey::NamedRow(name)), value) => {
-                let row = value.and_then(|value| NamedRowRow::decode(value.clone()).ok());
-                let check = |row: NamedRowRow| {
-                    Some(validate_row(&row.definition?).ok()?.with_change(row.changed_index))
+                let stored = value.and_then(|value| NamedRowRecord::decode(value.clone()).ok());
+                let check = |stored: NamedRowRecord| {
+                    Some(validate_row(&stored.definition?).ok()?.with_change(stored.changed_index))
                 };
-                match row.and_then(check) {
-                    Some(row) => self.named_rows.insert(name.to_owned(), row),
+                match stored.and_then(check) {
+                    Some(stored) => self.named_rows.insert(name.to_owned(), stored),
                     None => self.named_rows.remove(name),
                 };
             }
             (Some(CatalogKey::PrivateAttributes), Some(value)) => {
-                match PrivateAttributesRow::decode(value.clone()) {
-                    Ok(row) => self.set_private_attributes(row.names),
+                match PrivateAttributesRecord::decode(value.clone()) {
+                    Ok(stored) => self.set_private_attributes(stored.names),
                     Err(error) => tracing::error!(%error, "the private attributes can't be read"),
                 }
             }
@@ -156,14 +156,15 @@ impl CatalogState {
         }
     }
 
-    pub(super) fn open_vector_space(&mut self, row: SpaceRow) {
-        let dimensions = usize::try_from(row.dimensions).unwrap_or_default();
+    pub(super) fn open_vector_space(&mut self, stored: SpaceRecord) {
+        let dimensions = usize::try_from(stored.dimensions).unwrap_or_default();
         if self.vector_index.as_ref().is_some_and(|index| index.space().dimensions == dimensions) {
             return;
         }
         // A committed vector can't be refused, however far an upload is ahead of the merges.
         let options = IndexOptions { unmerged_max: usize::MAX, ..IndexOptions::default() };
-        let index = rows::row_to_space(row).and_then(|space| LiveIndex::new(space, options));
+        let index =
+            records::record_to_space(stored).and_then(|space| LiveIndex::new(space, options));
         match index {
             Ok(index) => self.replace_index(index),
             Err(error) => tracing::error!(%error, "the catalog's vector space can't be opened"),
@@ -187,22 +188,22 @@ impl CatalogState {
         }
     }
 
-    pub(super) fn put_item(&mut self, row: ItemRow) {
-        let Some(metadata) = rows::row_to_metadata(&row) else { return };
+    pub(super) fn put_item(&mut self, stored: StoredItem) {
+        let Some(metadata) = records::stored_to_metadata(&stored) else { return };
         let at = self.get_or_assign_index(&metadata.id);
         let old = self.entries.get_mut(at as usize).and_then(Option::take);
         self.item_count += usize::from(old.is_none());
         self.update_lookups(at, old.as_ref().map(|old| &old.metadata), Some(&metadata));
-        let skus: Box<[_]> = row.skus.iter().filter_map(|own| own.sku.parse().ok()).collect();
+        let skus: Box<[_]> = stored.skus.iter().filter_map(|own| own.sku.parse().ok()).collect();
         self.update_skus(at, old.as_ref().map_or(&[], |old| &old.skus), &skus);
-        let former_ids = row.former_ids.iter().filter_map(|id| id.parse().ok()).collect();
+        let former_ids = stored.former_ids.iter().filter_map(|id| id.parse().ok()).collect();
         self.former_ids.set_item(&metadata.id, former_ids);
-        let vector_hash = hash_vector(&row.vector);
+        let vector_hash = hash_vector(&stored.vector);
         let vector = match old {
             Some(old) if old.vector.is_some() && old.vector_hash == vector_hash => old.vector,
             old => {
                 self.forget_vector(at, old);
-                self.put_vector(at, &row.vector)
+                self.put_vector(at, &stored.vector)
             }
         };
         if let Some(place) = self.entries.get_mut(at as usize) {
@@ -389,7 +390,7 @@ fn hash_vector(vector: &[f32]) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::catalog::rows::space_to_row;
+    use crate::catalog::records::space_to_record;
     use bailiwick_ann::{Metric, VectorSpace};
 
     /// Parts of a place count for that place. Items that moved or were deleted no longer count. The count is
@@ -397,11 +398,11 @@ mod tests {
     #[test]
     fn places_know_how_many_items_are_from_there() {
         let mut state = CatalogState::default();
-        let item = |id: &str, origin: &str| ItemRow {
+        let item = |id: &str, origin: &str| StoredItem {
             item: id.into(),
             title: id.into(),
             origin: origin.into(),
-            ..ItemRow::default()
+            ..StoredItem::default()
         };
         for (id, origin) in [("a", "EU-DE"), ("b", "EU"), ("c", "US"), ("d", "EU-DE-BY")] {
             state.put_item(item(id, origin));
@@ -420,9 +421,9 @@ mod tests {
         let most = IndexOptions::default().unmerged_max;
         let mut state = CatalogState::default();
         let space = VectorSpace::new("default", 2, Metric::Cosine).unwrap();
-        state.apply_row(
+        state.apply_record(
             &CatalogKey::Space.to_bytes(),
-            Some(&space_to_row(&space).encode_to_vec().into()),
+            Some(&space_to_record(&space).encode_to_vec().into()),
         );
         let index = state.vector_index.unwrap();
         let last = ItemIndex::try_from(most + 5).unwrap();

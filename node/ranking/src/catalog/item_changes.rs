@@ -4,36 +4,38 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::limits;
 use bailiwick_proto::failure::{CodedFailure, Failure, FailureCode};
 use bailiwick_proto::store::{
-    CatalogOutcome, HideItem, ItemPatch, ItemRefusal, ItemRow, SkuOwnerRow, StoredSku,
+    CatalogOutcome, HideItem, ItemPatch, ItemRefusal, SkuOwnerRecord, StoredItem, StoredSku,
 };
 use bailiwick_raft::store::machine::StateView;
 use prost::Message as _;
 
 use super::key::CatalogKey;
 use super::machine::{put_space, read_dimensions};
+use super::records::{FORMAT, drop_null_attributes, stored_to_metadata};
 use super::renames::{
     check_former_ids, find_successor, inherit_from_former_items, link_former_ids,
     pass_on_former_ids, put_row,
 };
-use super::rows::{FORMAT, drop_null_attributes, row_to_metadata};
 use super::skus::is_in_stock;
 
 /// The refusal of a change whose item does not exist.
 pub const NO_SUCH_ITEM: &str = "there is no such item";
 
-pub(super) fn read_item(id: &str, view: &StateView<'_>) -> Option<ItemRow> {
-    ItemRow::decode(view.get(&CatalogKey::Item(id).to_bytes())?).ok()
+pub(super) fn read_item(id: &str, view: &StateView<'_>) -> Option<StoredItem> {
+    StoredItem::decode(view.get(&CatalogKey::Item(id).to_bytes())?).ok()
 }
 
 pub(super) fn find_owner(sku: &str, view: &StateView<'_>) -> Option<String> {
-    SkuOwnerRow::decode(view.get(&CatalogKey::SkuOwner(sku).to_bytes())?).ok().map(|row| row.item)
+    SkuOwnerRecord::decode(view.get(&CatalogKey::SkuOwner(sku).to_bytes())?)
+        .ok()
+        .map(|row| row.item)
 }
 
-fn check_item(item: &ItemRow, dimensions: Option<u32>) -> Result<(), String> {
+fn check_item(item: &StoredItem, dimensions: Option<u32>) -> Result<(), String> {
     if item.format > FORMAT {
         return Err(format!("format {} is newer than {FORMAT}", item.format));
     }
-    row_to_metadata(item).ok_or("the item is not well-formed")?;
+    stored_to_metadata(item).ok_or("the item is not well-formed")?;
     if item.vector.iter().any(|x| !x.is_finite()) {
         return Err("the vector holds a value that is not finite".into());
     }
@@ -60,7 +62,7 @@ fn check_item(item: &ItemRow, dimensions: Option<u32>) -> Result<(), String> {
     }
 }
 
-fn check_skus(item: &ItemRow, is_new: bool, view: &StateView<'_>) -> Result<(), String> {
+fn check_skus(item: &StoredItem, is_new: bool, view: &StateView<'_>) -> Result<(), String> {
     if let Some(owner) = is_new.then(|| find_owner(&item.item, view)).flatten() {
         return Err(format!(
             "the id is a SKU of `{owner}`; change it with PATCH, or delete it first"
@@ -92,8 +94,8 @@ fn check_skus(item: &ItemRow, is_new: bool, view: &StateView<'_>) -> Result<(), 
 /// Stores an item in place of `old`. An unchanged vector may have the length of an earlier vector space. Returns
 /// whether the item lost a limit.
 fn store_item(
-    mut item: ItemRow,
-    old: Option<&ItemRow>,
+    mut item: StoredItem,
+    old: Option<&StoredItem>,
     has_new_vector: bool,
     view: &mut StateView<'_>,
 ) -> Result<bool, String> {
@@ -117,7 +119,7 @@ fn store_item(
         for own in old_skus {
             view.delete(&CatalogKey::SkuOwner(&own.sku).to_bytes());
         }
-        let owner = SkuOwnerRow { format: FORMAT, item: item.item.clone() }.encode_to_vec();
+        let owner = SkuOwnerRecord { format: FORMAT, item: item.item.clone() }.encode_to_vec();
         for own in &item.skus {
             view.put(&CatalogKey::SkuOwner(&own.sku).to_bytes(), owner.clone())
                 .map_err(|refusal| refusal.to_string())?;
@@ -149,7 +151,7 @@ fn add_result(outcome: &mut CatalogOutcome, position: u32, result: Result<bool, 
 
 /// Stores items. From log version 7 on, a new item gets the time `added_ms`, and any other keeps its own.
 pub(super) fn put_items(
-    items: Vec<ItemRow>,
+    items: Vec<StoredItem>,
     added_ms: Option<i64>,
     view: &mut StateView<'_>,
 ) -> CatalogOutcome {
@@ -157,7 +159,7 @@ pub(super) fn put_items(
     for (position, item) in (0..).zip(items) {
         let old = read_item(&item.item, view);
         let added_ms = added_ms.map_or(0, |now| old.as_ref().map_or(now, |old| old.added_ms));
-        let item = ItemRow { added_ms, ..item };
+        let item = StoredItem { added_ms, ..item };
         let loses_vector =
             item.vector.is_empty() && old.as_ref().is_some_and(|old| !old.vector.is_empty());
         let loses_former_ids = old
@@ -173,7 +175,7 @@ pub(super) fn put_items(
     outcome
 }
 
-fn has_lost_limit(old: &ItemRow, new: &ItemRow) -> bool {
+fn has_lost_limit(old: &StoredItem, new: &StoredItem) -> bool {
     new.min_age < old.min_age
         || (new.expires_ms == 0 && old.expires_ms != 0)
         || old.barred_in.iter().any(|place| !new.barred_in.contains(place))
@@ -203,7 +205,7 @@ fn patch_item(
         read_item(&values.item, view).or_else(|| read_item(&find_owner(&values.item, view)?, view));
     let mut item = match &old {
         Some(old) => old.clone(),
-        None if create => ItemRow {
+        None if create => StoredItem {
             format: FORMAT,
             item: values.item.clone(),
             added_ms: now_ms,
@@ -226,7 +228,7 @@ fn patch_item(
                 item.item
             )));
         }
-        if has_lost_limit(&values, &ItemRow::default()) {
+        if has_lost_limit(&values, &StoredItem::default()) {
             return Err(refuse_item(format!(
                 "a SKU has no age limit, bar, end or sensitive mark; give it to its item `{}`",
                 item.item
@@ -247,7 +249,7 @@ fn patch_item(
     }
 }
 
-fn merge_values(item: &mut ItemRow, mut values: ItemRow, fields: &[String]) {
+fn merge_values(item: &mut StoredItem, mut values: StoredItem, fields: &[String]) {
     use std::mem::take;
     for field in fields {
         match field.as_str() {
@@ -292,7 +294,7 @@ fn merge_values(item: &mut ItemRow, mut values: ItemRow, fields: &[String]) {
 }
 
 /// Hides or shows an item. To show one whose SKUs are all sold out puts them in stock.
-fn set_availability(item: &mut ItemRow, is_available: bool) {
+fn set_availability(item: &mut StoredItem, is_available: bool) {
     item.hidden = !is_available;
     if is_available && !item.skus.iter().any(is_in_stock) {
         for sku in &mut item.skus {
@@ -301,7 +303,7 @@ fn set_availability(item: &mut ItemRow, is_available: bool) {
     }
 }
 
-fn merge_sku(item: &mut ItemRow, mut change: StoredSku) {
+fn merge_sku(item: &mut StoredItem, mut change: StoredSku) {
     match item.skus.iter_mut().find(|own| own.sku == change.sku) {
         Some(own) => {
             own.available = change.available.or(own.available);
@@ -314,7 +316,8 @@ fn merge_sku(item: &mut ItemRow, mut change: StoredSku) {
 /// Applies the only change that a log before version 8 has.
 pub(super) fn hide_item(hide: &HideItem, view: &mut StateView<'_>) -> CatalogOutcome {
     let is_put = read_item(&hide.item, view).is_some_and(|old| {
-        store_item(ItemRow { hidden: hide.hidden, ..old.clone() }, Some(&old), false, view).is_ok()
+        store_item(StoredItem { hidden: hide.hidden, ..old.clone() }, Some(&old), false, view)
+            .is_ok()
     });
     CatalogOutcome { changed: is_put.into(), ..CatalogOutcome::default() }
 }

@@ -6,21 +6,21 @@ use bailiwick_base::injected_bug;
 /// all rows of its kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum CatalogKey<'a> {
-    /// `i` + item -> `ItemRow`
+    /// `i` + item -> `StoredItem`
     Item(&'a str),
-    /// `k` + SKU -> `SkuOwnerRow`: the item that the SKU belongs to.
+    /// `k` + SKU -> `SkuOwnerRecord`: the item that the SKU belongs to.
     SkuOwner(&'a str),
-    /// `f` + former id -> `SkuOwnerRow`: the item that names the id in its `former_ids`.
+    /// `f` + former id -> `SkuOwnerRecord`: the item that names the id in its `former_ids`.
     Successor(&'a str),
-    /// `r` + name -> `NamedRowRow`: a row of recommendations that the operator has defined.
+    /// `r` + name -> `NamedRowRecord`: a row of recommendations that the operator has defined.
     NamedRow(&'a str),
     /// `d` + domain -> the public key of the domain's proofs. For a log before version 13, see [`super::domain_keys`].
     DomainKey(&'a str),
-    /// `s` -> `SpaceRow`: the vector space.
+    /// `s` -> `SpaceRecord`: the vector space.
     Space,
     /// `g` -> `GenerationManifest`: the latest generation of the index.
     Generation,
-    /// `p` -> `PrivateAttributesRow`
+    /// `p` -> `PrivateAttributesRecord`
     PrivateAttributes,
 }
 

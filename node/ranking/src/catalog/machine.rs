@@ -7,7 +7,7 @@ use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::limits;
 use bailiwick_proto::store::catalog_command::Change as Command;
 use bailiwick_proto::store::{
-    CatalogCommand, CatalogOutcome, NamedRowRow, PrivateAttributesRow, SpaceRow,
+    CatalogCommand, CatalogOutcome, NamedRowRecord, PrivateAttributesRecord, SpaceRecord,
 };
 use bailiwick_raft::store::StoreError;
 use bailiwick_raft::store::machine::{
@@ -18,7 +18,7 @@ use prost::Message as _;
 
 use super::item_changes::{delete_item, hide_item, patch_items, put_items};
 use super::key::CatalogKey;
-use super::rows::{FORMAT, space_to_row};
+use super::records::{FORMAT, space_to_record};
 use crate::catalog::index_manifest;
 use crate::catalog::view::ItemCatalog;
 
@@ -53,8 +53,8 @@ fn refused_outcome(reason: &str) -> CatalogOutcome {
 }
 
 /// Returns the vector space, once it is fixed.
-pub(super) fn read_space(view: &StateView<'_>) -> Option<SpaceRow> {
-    SpaceRow::decode(view.get(&CatalogKey::Space.to_bytes())?.as_ref()).ok()
+pub(super) fn read_space(view: &StateView<'_>) -> Option<SpaceRecord> {
+    SpaceRecord::decode(view.get(&CatalogKey::Space.to_bytes())?.as_ref()).ok()
 }
 
 /// Returns the dimensions of the vector space. The first vector sets them.
@@ -65,7 +65,7 @@ pub(super) fn read_dimensions(view: &StateView<'_>) -> Option<u32> {
 pub(super) fn put_space(dimensions: u32, view: &mut StateView<'_>) -> Result<(), String> {
     let dimensions = usize::try_from(dimensions).unwrap_or(usize::MAX);
     let space = VectorSpace { model: DEFAULT_MODEL.into(), dimensions, metric: Metric::Cosine };
-    let space = space_to_row(&space);
+    let space = space_to_record(&space);
     view.put(&CatalogKey::Space.to_bytes(), space.encode_to_vec())
         .map_err(|refusal| refusal.to_string())
 }
@@ -88,25 +88,25 @@ fn resize_vectors(dimensions: u32, view: &mut StateView<'_>) -> CatalogOutcome {
 /// Adds the log index of its change to a row. The same definition once more is no change.
 fn date_named_row(
     name: &str,
-    row: &NamedRowRow,
+    row: &NamedRowRecord,
     at: CommandPosition,
     view: &StateView<'_>,
-) -> NamedRowRow {
+) -> NamedRowRecord {
     let stored = view.get(&CatalogKey::NamedRow(name).to_bytes());
-    let stored = stored.and_then(|stored| NamedRowRow::decode(stored).ok());
+    let stored = stored.and_then(|stored| NamedRowRecord::decode(stored).ok());
     let changed_index = (at.log_version >= LogVersion::ROW_CHANGES).then_some(at.index);
     let same = stored.filter(|stored| stored.definition == row.definition);
-    same.unwrap_or_else(|| NamedRowRow { changed_index, ..row.clone() })
+    same.unwrap_or_else(|| NamedRowRecord { changed_index, ..row.clone() })
 }
 
 /// Defines a row, or deletes its definition.
 fn set_named_row(
     name: &str,
-    row: Option<&NamedRowRow>,
+    row: Option<&NamedRowRecord>,
     view: &mut StateView<'_>,
 ) -> CatalogOutcome {
     let key = CatalogKey::NamedRow(name).to_bytes();
-    let changed = match row.map(NamedRowRow::encode_to_vec) {
+    let changed = match row.map(NamedRowRecord::encode_to_vec) {
         Some(row) if row.len() > limits::VALUE_BYTES_MAX => {
             return refused_outcome(&format!(
                 "the row has {} bytes, at most {} fit",
@@ -120,7 +120,10 @@ fn set_named_row(
     CatalogOutcome { changed: changed.into(), ..CatalogOutcome::default() }
 }
 
-fn put_private_attributes(row: &PrivateAttributesRow, view: &mut StateView<'_>) -> CatalogOutcome {
+fn put_private_attributes(
+    row: &PrivateAttributesRecord,
+    view: &mut StateView<'_>,
+) -> CatalogOutcome {
     match view.put(&CatalogKey::PrivateAttributes.to_bytes(), row.encode_to_vec()) {
         Ok(()) => CatalogOutcome { changed: 1, ..CatalogOutcome::default() },
         Err(refusal) => refused_outcome(&refusal.to_string()),
@@ -129,11 +132,11 @@ fn put_private_attributes(row: &PrivateAttributesRow, view: &mut StateView<'_>) 
 
 /// A restore brings back values that were deleted before their name left the list. So it removes no name.
 fn add_private_attributes(
-    mut row: PrivateAttributesRow,
+    mut row: PrivateAttributesRecord,
     view: &mut StateView<'_>,
 ) -> CatalogOutcome {
     let stored = view.get(&CatalogKey::PrivateAttributes.to_bytes());
-    let stored = stored.and_then(|stored| PrivateAttributesRow::decode(stored).ok());
+    let stored = stored.and_then(|stored| PrivateAttributesRecord::decode(stored).ok());
     row.names.extend(stored.unwrap_or_default().names);
     row.names.sort();
     row.names.dedup();

@@ -14,8 +14,8 @@ mod machine;
 mod number_column;
 pub mod read;
 mod recency;
+mod records;
 mod renames;
-mod rows;
 pub(crate) mod series;
 mod skus;
 mod vector_mean;
@@ -31,7 +31,7 @@ pub use item_changes::NO_SUCH_ITEM;
 pub use machine::{CatalogMachine, decode_catalog_command};
 pub use read::read_item;
 pub(crate) use recency::is_of_unknown_age;
-pub use rows::{FORMAT, patch_to_command, record_to_row, row_to_metadata, space_to_row};
+pub use records::{FORMAT, item_to_stored, patch_to_command, space_to_record, stored_to_metadata};
 pub use view::{CatalogView, ItemCatalog, VectorIndexError};
 
 #[cfg(test)]

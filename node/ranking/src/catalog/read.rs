@@ -3,7 +3,9 @@
 use bailiwick_core::ids::{ItemId, UnixMillis};
 use bailiwick_core::limits::BODY_BYTES_MAX;
 use bailiwick_core::ranking::ExpiryFilter;
-use bailiwick_proto::store::{ItemRow, NamedRowRow, PrivateAttributesRow, SkuOwnerRow, SpaceRow};
+use bailiwick_proto::store::{
+    NamedRowRecord, PrivateAttributesRecord, SkuOwnerRecord, SpaceRecord, StoredItem,
+};
 use bailiwick_proto::v1;
 use bailiwick_proto::validate::AttributeAccess;
 use bailiwick_raft::store::StoreError;
@@ -13,7 +15,7 @@ use prost::Message;
 use super::AttributeMask;
 use super::domain_keys::decode_sku_owner;
 use super::key::CatalogKey;
-use super::rows::row_to_item;
+use super::records::stored_to_item;
 
 const ITEMS_PER_PAGE_MAX: usize = 1000;
 
@@ -38,9 +40,10 @@ pub fn read_item(
         .get(&CatalogKey::SkuOwner(id.as_str()).to_bytes())?
         .and_then(|row| decode_sku_owner(&row));
     let id = owner.as_deref().unwrap_or(id.as_str());
-    let mut row = read_row::<ItemRow>(reader, &CatalogKey::Item(id).to_bytes())?;
+    let mut row = read_row::<StoredItem>(reader, &CatalogKey::Item(id).to_bytes())?;
     if row.is_none()
-        && let Some(next) = read_row::<SkuOwnerRow>(reader, &CatalogKey::Successor(id).to_bytes())?
+        && let Some(next) =
+            read_row::<SkuOwnerRecord>(reader, &CatalogKey::Successor(id).to_bytes())?
     {
         row = read_row(reader, &CatalogKey::Item(&next.item).to_bytes())?;
     }
@@ -48,12 +51,13 @@ pub fn read_item(
     let row = row.filter(|row| access == AttributeAccess::Full || row.published_ms <= published_ms);
     // The list is read second, so it covers a value that was uploaded right after its name became private.
     let private = read_private_attributes(reader)?;
-    Ok(row.map(|row| row_to_item(AttributeMask::new(&private, access).mask_row(row))))
+    Ok(row.map(|row| stored_to_item(AttributeMask::new(&private, access).mask_row(row))))
 }
 
 /// Reads the names of the private attributes.
 pub fn read_private_attributes(reader: &StateReader) -> Result<Vec<String>, StoreError> {
-    let row = read_row::<PrivateAttributesRow>(reader, &CatalogKey::PrivateAttributes.to_bytes())?;
+    let row =
+        read_row::<PrivateAttributesRecord>(reader, &CatalogKey::PrivateAttributes.to_bytes())?;
     Ok(row.unwrap_or_default().names)
 }
 
@@ -64,7 +68,7 @@ pub fn list_items(
     after: &str,
     has_vectors: bool,
 ) -> Result<v1::ListItemsResponse, StoreError> {
-    let space = read_row::<SpaceRow>(reader, &CatalogKey::Space.to_bytes())?;
+    let space = read_row::<SpaceRecord>(reader, &CatalogKey::Space.to_bytes())?;
     let vector_len = space.filter(|_| has_vectors).map(|space| space.dimensions as usize);
     let rows = reader.scan_prefix(
         &CatalogKey::Item("").to_bytes(),
@@ -73,8 +77,8 @@ pub fn list_items(
     )?;
     let mut items = Vec::new();
     let mut bytes = 0;
-    for row in rows.iter().filter_map(|row| ItemRow::decode(row.value.clone()).ok()) {
-        let mut item = row_to_item(row);
+    for row in rows.iter().filter_map(|row| StoredItem::decode(row.value.clone()).ok()) {
+        let mut item = stored_to_item(row);
         if Some(item.vector.len()) != vector_len {
             item.vector = Vec::new();
         }
@@ -91,12 +95,15 @@ pub fn list_items(
 
 /// Returns the definition of a named row.
 pub fn read_named_row(reader: &StateReader, name: &str) -> Result<Option<v1::Row>, StoreError> {
-    Ok(read_row::<NamedRowRow>(reader, &CatalogKey::NamedRow(name).to_bytes())?
+    Ok(read_row::<NamedRowRecord>(reader, &CatalogKey::NamedRow(name).to_bytes())?
         .and_then(|row| row.definition))
 }
 
 /// Returns the definitions of all named rows.
 pub fn list_named_rows(reader: &StateReader) -> Result<Vec<v1::Row>, StoreError> {
     let rows = reader.scan_prefix(&CatalogKey::NamedRow("").to_bytes(), None, usize::MAX)?;
-    Ok(rows.into_iter().filter_map(|row| NamedRowRow::decode(row.value).ok()?.definition).collect())
+    Ok(rows
+        .into_iter()
+        .filter_map(|row| NamedRowRecord::decode(row.value).ok()?.definition)
+        .collect())
 }

@@ -3,18 +3,18 @@
 //! INVARIANT: a former id has one successor, is hidden or deleted, and is in no ring. The successor has all its limits.
 
 use bailiwick_core::limits::FORMER_IDS_MAX;
-use bailiwick_proto::store::{ItemRow, SkuOwnerRow};
+use bailiwick_proto::store::{SkuOwnerRecord, StoredItem};
 use bailiwick_raft::store::machine::StateView;
 use prost::Message as _;
 
 use super::item_changes::{find_owner, read_item};
 use super::key::CatalogKey;
-use super::rows::FORMAT;
+use super::records::FORMAT;
 
 /// Returns the item that names `former` in its `former_ids`.
 pub(super) fn find_successor(former: &str, view: &StateView<'_>) -> Option<String> {
     let row = view.get(&CatalogKey::Successor(former).to_bytes())?;
-    SkuOwnerRow::decode(row).ok().map(|row| row.item)
+    SkuOwnerRecord::decode(row).ok().map(|row| row.item)
 }
 
 /// Returns the later ids of an item, the next one first.
@@ -23,7 +23,7 @@ fn list_successors(id: &str, view: &StateView<'_>) -> Vec<String> {
     successors.take(FORMER_IDS_MAX).collect()
 }
 
-pub(super) fn check_former_ids(item: &ItemRow, view: &StateView<'_>) -> Result<(), String> {
+pub(super) fn check_former_ids(item: &StoredItem, view: &StateView<'_>) -> Result<(), String> {
     let successors = list_successors(&item.item, view);
     if let Some(successor) = successors.first().filter(|_| !item.hidden) {
         return Err(format!(
@@ -61,7 +61,7 @@ pub(super) fn check_former_ids(item: &ItemRow, view: &StateView<'_>) -> Result<(
 }
 
 /// Gives an item the limits and the upload time of an earlier item.
-fn inherit(item: &mut ItemRow, former: &ItemRow) {
+fn inherit(item: &mut StoredItem, former: &StoredItem) {
     item.min_age = item.min_age.max(former.min_age);
     item.added_ms = item.added_ms.min(former.added_ms);
     for (own, inherited) in
@@ -75,7 +75,7 @@ fn inherit(item: &mut ItemRow, former: &ItemRow) {
     }
 }
 
-pub(super) fn inherit_from_former_items(item: &mut ItemRow, view: &StateView<'_>) {
+pub(super) fn inherit_from_former_items(item: &mut StoredItem, view: &StateView<'_>) {
     for id in item.former_ids.clone() {
         if let Some(former) = read_item(&id, view) {
             inherit(item, &former);
@@ -85,7 +85,7 @@ pub(super) fn inherit_from_former_items(item: &mut ItemRow, view: &StateView<'_>
 
 /// Updates the other rows after `item` has replaced one with the former ids `old_ids`.
 pub(super) fn link_former_ids(
-    item: &ItemRow,
+    item: &StoredItem,
     old_ids: &[String],
     view: &mut StateView<'_>,
 ) -> Result<(), String> {
@@ -111,7 +111,7 @@ pub(super) fn link_former_ids(
 
 /// Hands the former ids of a deleted item to its successor, or frees them.
 pub(super) fn pass_on_former_ids(
-    deleted: &ItemRow,
+    deleted: &StoredItem,
     view: &mut StateView<'_>,
 ) -> Result<(), String> {
     let successor = find_successor(&deleted.item, view).and_then(|id| read_item(&id, view));
@@ -129,12 +129,12 @@ pub(super) fn pass_on_former_ids(
 }
 
 fn put_successor(former: &str, item: &str, view: &mut StateView<'_>) -> Result<(), String> {
-    let row = SkuOwnerRow { format: FORMAT, item: item.to_owned() };
+    let row = SkuOwnerRecord { format: FORMAT, item: item.to_owned() };
     view.put(&CatalogKey::Successor(former).to_bytes(), row.encode_to_vec())
         .map_err(|refusal| refusal.to_string())
 }
 
-pub(super) fn put_row(item: &ItemRow, view: &mut StateView<'_>) -> Result<(), String> {
+pub(super) fn put_row(item: &StoredItem, view: &mut StateView<'_>) -> Result<(), String> {
     view.put(&CatalogKey::Item(&item.item).to_bytes(), item.encode_to_vec())
         .map_err(|refusal| refusal.to_string())
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bailiwick_core::ranking::{AttributeRef, AttributeValue, ItemMetadata};
-use bailiwick_proto::store::{ItemRow, StoredSku};
+use bailiwick_proto::store::{StoredItem, StoredSku};
 use bailiwick_proto::validate::normalize_text;
 
 pub(super) fn is_in_stock(sku: &StoredSku) -> bool {
@@ -11,13 +11,13 @@ pub(super) fn is_in_stock(sku: &StoredSku) -> bool {
 }
 
 /// Returns whether an item may be shown. One with SKUs needs one of them in stock.
-pub(super) fn is_available(row: &ItemRow) -> bool {
+pub(super) fn is_available(row: &StoredItem) -> bool {
     !row.hidden && (row.skus.is_empty() || row.skus.iter().any(is_in_stock))
 }
 
 /// Returns the attributes that hold for an item, sorted by name. Where SKUs in stock have their own values, the item
 /// has all of these, or the lowest price. So a filter on sizes skips a size that is sold out.
-pub(super) fn combine_attributes(row: &ItemRow) -> Vec<(String, AttributeValue)> {
+pub(super) fn combine_attributes(row: &StoredItem) -> Vec<(String, AttributeValue)> {
     let own = list_own_values(row);
     let in_stock = || row.skus.iter().filter(|sku| is_in_stock(sku));
     let mut names: Vec<_> =
@@ -41,7 +41,7 @@ pub(super) fn combine_attributes(row: &ItemRow) -> Vec<(String, AttributeValue)>
 }
 
 /// Returns the attributes in which the SKUs in stock differ, each with the value of every such SKU.
-pub(super) fn list_sku_attributes(row: &ItemRow) -> Vec<(String, Vec<Option<AttributeValue>>)> {
+pub(super) fn list_sku_attributes(row: &StoredItem) -> Vec<(String, Vec<Option<AttributeValue>>)> {
     let own = list_own_values(row);
     let in_stock = || row.skus.iter().filter(|sku| is_in_stock(sku));
     let list_values = |name: &String| {
@@ -58,7 +58,7 @@ pub(super) fn list_sku_attributes(row: &ItemRow) -> Vec<(String, Vec<Option<Attr
     names.into_iter().filter_map(list_values).collect()
 }
 
-fn list_own_values(row: &ItemRow) -> BTreeMap<&String, AttributeRef<'_>> {
+fn list_own_values(row: &StoredItem) -> BTreeMap<&String, AttributeRef<'_>> {
     let texts = row.attributes.iter().map(|(name, text)| (name, AttributeRef::Text(text)));
     let typed =
         row.typed_attributes.iter().filter_map(|(name, value)| Some((name, value.borrowed()?)));

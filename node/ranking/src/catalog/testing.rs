@@ -12,7 +12,7 @@ use bailiwick_raft::store::machine::{StateChange, StateMachine as _};
 use bailiwick_testkit::replica::BareReplica;
 use prost::Message as _;
 
-use super::{CatalogMachine, FORMAT, ItemCatalog, patch_to_command, record_to_row};
+use super::{CatalogMachine, FORMAT, ItemCatalog, item_to_stored, patch_to_command};
 
 pub(crate) struct CatalogReplica {
     pub(crate) catalog: Arc<ItemCatalog>,
@@ -42,7 +42,7 @@ impl CatalogReplica {
 
     pub(crate) fn put_items(&mut self, items: impl IntoIterator<Item = v1::Item>) {
         let items: Vec<_> =
-            items.into_iter().map(|item| record_to_row(validate_item(item).unwrap())).collect();
+            items.into_iter().map(|item| item_to_stored(validate_item(item).unwrap())).collect();
         let changed = u32::try_from(items.len()).unwrap();
         let outcome = self.apply(Command::PutItems(PutItems { items }));
         assert_eq!((outcome.changed, outcome.refused.as_str()), (changed, ""));

@@ -2,7 +2,7 @@
 
 use bailiwick_proto::store::catalog_command::Change;
 use bailiwick_proto::store::{
-    CatalogCommand, DeleteItem, GenerationManifest, HideItem, NameGeneration, SpaceRow,
+    CatalogCommand, DeleteItem, GenerationManifest, HideItem, NameGeneration, SpaceRecord,
 };
 use prost::Message as _;
 
@@ -25,8 +25,8 @@ fn good() -> GenerationManifest {
     }
 }
 
-fn space(model: &str, dimensions: u32) -> SpaceRow {
-    SpaceRow { format: FORMAT, model: model.into(), dimensions, metric: "cosine".into() }
+fn space(model: &str, dimensions: u32) -> SpaceRecord {
+    SpaceRecord { format: FORMAT, model: model.into(), dimensions, metric: "cosine".into() }
 }
 
 fn name(replica: &mut CatalogReplica, generation: GenerationManifest) -> String {

@@ -1,6 +1,6 @@
 //! The catalog in memory: item metadata by index, vectors, and the vector index.
 //!
-//! It is derived from the group's rows alone, so it can always be rebuilt.
+//! It is derived from the group's records alone, so it can always be rebuilt.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -22,13 +22,13 @@ use parking_lot::{RwLock, RwLockReadGuard, RwLockUpgradableReadGuard, RwLockWrit
 use super::inner::{CatalogState, NEVER_OPEN, date_item};
 use super::key::CatalogKey;
 use super::recency::date_for_recency;
-use super::rows;
+use super::records;
 use super::series::SeriesIndex;
 use super::{AttributeCounts, AttributeMask, CatalogBinding, FormerIds, PassingItems};
 use crate::models::{ServedLists, ServedModel};
 
-/// The number of rows read at a time when the catalog is loaded.
-const ROWS_PER_PAGE: usize = 1000;
+/// The number of records read at a time when the catalog is loaded.
+const RECORDS_PER_PAGE: usize = 1000;
 
 /// The error for a vector index that could not be used.
 #[derive(Debug, thiserror::Error)]
@@ -102,11 +102,11 @@ impl ItemCatalog {
     pub fn standalone(space: Option<&VectorSpace>, items: Vec<v1::Item>) -> Self {
         let mut state = CatalogState::default();
         if let Some(space) = space {
-            state.open_vector_space(rows::space_to_row(space));
+            state.open_vector_space(records::space_to_record(space));
         }
         let records = items.into_iter().filter_map(|item| validate_item(item).ok());
         for record in records {
-            state.put_item(rows::record_to_row(record));
+            state.put_item(records::item_to_stored(record));
         }
         state.resolve_former_ids();
         Self { state: RwLock::new(state) }
@@ -117,17 +117,17 @@ impl ItemCatalog {
         let space_key = CatalogKey::Space.to_bytes();
         // The vector space must exist before vectors are added to it.
         for (key, value) in changed.iter().filter(|(key, _)| *key == space_key) {
-            state.apply_row(key, value.as_ref());
+            state.apply_record(key, value.as_ref());
         }
         for (key, value) in changed.iter().filter(|(key, _)| *key != space_key) {
-            state.apply_row(key, value.as_ref());
+            state.apply_record(key, value.as_ref());
         }
         state.resolve_former_ids();
         state.applied_index = applied;
         state.revision += u64::from(!changed.is_empty());
     }
 
-    /// Reads the catalog again from the group's rows. After an error, the catalog is as before.
+    /// Reads the catalog again from the group's records. After an error, the catalog is as before.
     pub(super) fn reload(&self, reader: &StateReader, applied: u64) -> Result<(), StoreError> {
         let mut fresh = CatalogState::default();
         let kinds = [
@@ -140,11 +140,11 @@ impl ItemCatalog {
         for prefix in kinds.map(CatalogKey::to_bytes) {
             let mut after: Option<Bytes> = None;
             loop {
-                let page = reader.scan_prefix(&prefix, after.as_deref(), ROWS_PER_PAGE)?;
+                let page = reader.scan_prefix(&prefix, after.as_deref(), RECORDS_PER_PAGE)?;
                 let Some(last) = page.last() else { break };
                 after = Some(last.key.clone());
-                for row in &page {
-                    fresh.apply_row(&row.key, Some(&row.value));
+                for stored in &page {
+                    fresh.apply_record(&stored.key, Some(&stored.value));
                 }
             }
         }

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use bailiwick_core::ids::{ItemId, Jurisdiction};
-use bailiwick_core::policy::CountFloors;
+use bailiwick_core::policy::PrivacyThresholds;
 use bailiwick_core::ranking::{BlendPart, Blends, ItemIndex, RelevanceScales, SourceScore};
 use bailiwick_learning::{
     DomainLists, DomainSales, ItemNeighbors, ItemTrend, ItemTrends, NeighborScores, RoughCounts,
@@ -147,16 +147,16 @@ pub(super) struct Evidence<'a> {
     pub(super) lists: Option<ReleasedLists<'a>>,
     /// The trends, by the numbers of the lists.
     trends: Option<&'a ItemTrends>,
-    floors: CountFloors,
+    thresholds: PrivacyThresholds,
     can_use_model: bool,
 }
 
 impl<'a> Evidence<'a> {
     /// Creates the evidence of the lists that the catalog serves.
-    pub(super) fn from_served(catalog: &'a CatalogView<'a>, floors: CountFloors) -> Self {
+    pub(super) fn from_served(catalog: &'a CatalogView<'a>, thresholds: PrivacyThresholds) -> Self {
         match catalog.served_lists() {
-            Some(served) => Self::from_lists(catalog, served, Some(&served.trends), floors),
-            None => Self { catalog, lists: None, trends: None, floors, can_use_model: true },
+            Some(served) => Self::from_lists(catalog, served, Some(&served.trends), thresholds),
+            None => Self { catalog, lists: None, trends: None, thresholds, can_use_model: true },
         }
     }
 
@@ -164,14 +164,14 @@ impl<'a> Evidence<'a> {
         catalog: &'a CatalogView<'a>,
         served: &'a CatalogBinding<ServedLists>,
         trends: Option<&'a ItemTrends>,
-        floors: CountFloors,
+        thresholds: PrivacyThresholds,
     ) -> Self {
-        let users_min = served.lists.pair_users_min(floors.for_ordinary_items());
+        let users_min = served.lists.pair_users_min(thresholds.for_ordinary_items());
         Self {
             catalog,
             lists: Some(ReleasedLists { served, users_min }),
             trends,
-            floors,
+            thresholds,
             can_use_model: true,
         }
     }
@@ -182,7 +182,7 @@ impl<'a> Evidence<'a> {
 
     fn find_counts(&self) -> Option<&'a DomainLists> {
         let lists = &self.lists?.served.lists;
-        lists.has_floor(self.floors.for_ordinary_items()).then_some(lists)
+        lists.has_floor(self.thresholds.for_ordinary_items()).then_some(lists)
     }
 
     /// Returns the rounded counts, if this request may use them.
@@ -192,7 +192,7 @@ impl<'a> Evidence<'a> {
 
     /// Returns the number to whose multiples the counts of two kinds are rounded.
     pub(super) fn kind_count_step(&self) -> u32 {
-        self.floors.for_ordinary_items().pair_min
+        self.thresholds.for_ordinary_items().pair_min
     }
 
     /// Returns the sales, if this request may use them.
@@ -244,7 +244,7 @@ impl<'a> Evidence<'a> {
     /// Returns how much more the users of a location's country read each language than those of the domain.
     pub(super) fn find_language_lifts(&self, location: &Jurisdiction) -> BTreeMap<&'a str, f32> {
         let Some(counts) = self.find_counts() else { return BTreeMap::new() };
-        counts.languages.find_lifts(&location.to_country(), self.floors.k_min)
+        counts.languages.find_lifts(&location.to_country(), self.thresholds.k_min)
     }
 
     /// Returns the number of the kind under which orders count an item.
@@ -255,7 +255,7 @@ impl<'a> Evidence<'a> {
 
     pub(super) fn model_number(&self, index: ItemIndex) -> Option<u32> {
         self.catalog
-            .model_number(index, self.floors.support.item_min)
+            .model_number(index, self.thresholds.support.item_min)
             .filter(|_| self.can_use_model)
     }
 
@@ -291,8 +291,8 @@ impl<'a> Evidence<'a> {
 
     fn is_released(&self, trend: &ItemTrend) -> bool {
         let find_index = || self.lists?.number_to_index(trend.item);
-        trend.users >= self.floors.for_sensitive_items().item_min
-            || trend.users >= self.floors.for_ordinary_items().item_min
+        trend.users >= self.thresholds.for_sensitive_items().item_min
+            || trend.users >= self.thresholds.for_ordinary_items().item_min
                 && find_index().is_some_and(|index| !self.catalog.is_sensitive(index))
     }
 

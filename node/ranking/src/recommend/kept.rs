@@ -7,7 +7,7 @@ use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
 
 use bailiwick_core::ids::UnixMillis;
-use bailiwick_core::policy::{AlgorithmVariant, CountFloors, ListPurpose, SignalSet};
+use bailiwick_core::policy::{AlgorithmVariant, ListPurpose, PrivacyThresholds, SignalSet};
 use bailiwick_core::ranking::{ItemIndex, ItemSet};
 use parking_lot::Mutex;
 
@@ -54,7 +54,7 @@ struct HistoryBasis {
     faded_to: UnixMillis,
     variant: AlgorithmVariant,
     granted_signals: SignalSet,
-    floors: CountFloors,
+    thresholds: PrivacyThresholds,
     purpose: ListPurpose,
 }
 
@@ -116,7 +116,7 @@ impl RecommendationInput<'_> {
             faded_to: self.faded_to(),
             variant: self.decision.variant,
             granted_signals: self.decision.granted_signals,
-            floors: self.floors,
+            thresholds: self.thresholds,
             purpose: self.query.purpose,
         };
         self.history.resolved.get_or_derive(basis, ResolvedHistory::default)

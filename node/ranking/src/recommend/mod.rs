@@ -49,7 +49,9 @@ use std::sync::Arc;
 
 use bailiwick_base::injected_bug;
 use bailiwick_core::ids::{ItemId, Jurisdiction, UnixMillis};
-use bailiwick_core::policy::{AlgorithmVariant, CountFloors, Decision, Ratio, Signal, SignalSet};
+use bailiwick_core::policy::{
+    AlgorithmVariant, Decision, PrivacyThresholds, Ratio, Signal, SignalSet,
+};
 use bailiwick_core::ranking::{
     CategoryDistribution, ExplorationOptions, ItemGrouping, ItemIndex, ObjectiveContext, Occasion,
     RankingParameter, RankingRequest, RankingResult, SlateConstraints, SlateObjectives,
@@ -90,7 +92,7 @@ pub struct RecommendationInput<'a> {
     /// The decision that grants the signals.
     pub decision: &'a Decision,
     /// The privacy thresholds: the stricter of the decision's and this domain's.
-    pub floors: CountFloors,
+    pub thresholds: PrivacyThresholds,
     /// The validated request.
     pub query: &'a RecommendQuery,
     /// The time of the request. All steps use the same time.
@@ -152,7 +154,7 @@ pub fn recommend_items(
 /// Ranks the catalog without looking for a shared slate.
 fn rank_catalog(input: &RecommendationInput<'_>, catalog: &CatalogView<'_>) -> RankingResult {
     run_ranking(catalog.len(), || {
-        let evidence = Evidence::from_served(catalog, input.floors);
+        let evidence = Evidence::from_served(catalog, input.thresholds);
         rank_row(input, RequestedRow::resolve(input, catalog), evidence)
     })
 }

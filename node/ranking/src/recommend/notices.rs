@@ -71,7 +71,7 @@ fn describe_lack(
     catalog: &CatalogView<'_>,
     kind: RowKind,
 ) -> String {
-    let SupportFloor { item_min, pair_min } = input.floors.for_ordinary_items();
+    let SupportFloor { item_min, pair_min } = input.thresholds.for_ordinary_items();
     let has_counts = !input.popular.find_scores(catalog).is_empty();
     match kind {
         RowKind::Popular if has_counts => format!(

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bailiwick_core::ids::ItemId;
 use bailiwick_core::limits::LEADING_POPULAR_ITEMS_MAX;
-use bailiwick_core::policy::CountFloors;
+use bailiwick_core::policy::PrivacyThresholds;
 use bailiwick_core::ranking::{ExplorationCandidate, ItemIndex, ItemLookup as _};
 use bailiwick_learning::PopularItem;
 use parking_lot::Mutex;
@@ -43,15 +43,15 @@ struct ListedAccess {
     /// The users with which any item counts. `None` if the counters have told all such items.
     users_min: Option<u32>,
     /// The request's floor. If the lists keep it, all items count that are not sensitive.
-    floors: Option<CountFloors>,
+    thresholds: Option<PrivacyThresholds>,
 }
 
 impl ListedAccess {
     fn can_use(self, catalog: &CatalogView<'_>, index: ItemIndex, count: &PopularItem) -> bool {
-        let lists = self.floors.zip(catalog.served_lists());
+        let lists = self.thresholds.zip(catalog.served_lists());
         self.users_min.is_some_and(|users_min| count.users >= users_min)
             // An item may have become sensitive since the lists were built.
-            || lists.is_some_and(|(floors, it)| it.lists.has_floor(floors.for_ordinary_items()))
+            || lists.is_some_and(|(thresholds, it)| it.lists.has_floor(thresholds.for_ordinary_items()))
                 && !catalog.is_sensitive(index)
     }
 
@@ -73,7 +73,7 @@ impl ListedAccess {
     fn find_added_weight(self, catalog: &CatalogView<'_>, index: ItemIndex) -> Option<f64> {
         let served = catalog.served_lists()?;
         let count = served.lists.popular.find(served.index_to_number(index)?)?;
-        (count.users >= self.floors?.k_min).then_some(count.added_weight)
+        (count.users >= self.thresholds?.k_min).then_some(count.added_weight)
     }
 }
 
@@ -86,10 +86,10 @@ impl From<Vec<(ItemId, f64)>> for PopularItems {
 
 impl PopularItems {
     /// Creates the popular items of the counters and of the lists. `counted` is `None` on a node that lacks some groups.
-    pub fn new(counted: Option<Vec<(ItemId, f64)>>, floors: CountFloors) -> Self {
+    pub fn new(counted: Option<Vec<(ItemId, f64)>>, thresholds: PrivacyThresholds) -> Self {
         let are_all = counted.as_ref().is_some_and(|items| items.len() < LEADING_POPULAR_ITEMS_MAX);
-        let users_min = (!are_all).then_some(floors.k_min);
-        let listed = ListedAccess { users_min, floors: Some(floors) };
+        let users_min = (!are_all).then_some(thresholds.k_min);
+        let listed = ListedAccess { users_min, thresholds: Some(thresholds) };
         Self { listed, ..Self::from(counted.unwrap_or_default()) }
     }
 
@@ -229,7 +229,7 @@ impl PopularityScores {
 }
 
 struct CachedList {
-    floors: CountFloors,
+    thresholds: PrivacyThresholds,
     began: Instant,
     /// The time of the domain's lists at the beginning.
     lists_ms: i64,
@@ -247,12 +247,13 @@ impl PopularityCache {
     /// time. So counts are never older than the lists.
     pub fn get_or_compute(
         &self,
-        floors: CountFloors,
+        thresholds: PrivacyThresholds,
         lists_ms: i64,
         count: impl FnOnce() -> Option<Vec<(ItemId, f64)>>,
     ) -> Arc<PopularItems> {
         let began = Instant::now();
-        if let Some(cached) = self.lists.lock().iter_mut().find(|entry| entry.floors == floors)
+        if let Some(cached) =
+            self.lists.lock().iter_mut().find(|entry| entry.thresholds == thresholds)
             && cached.lists_ms == lists_ms
         {
             let age = began.saturating_duration_since(cached.began);
@@ -266,11 +267,11 @@ impl PopularityCache {
                 cached.began = began;
             }
         }
-        let items = Arc::new(PopularItems::new(count(), floors));
+        let items = Arc::new(PopularItems::new(count(), thresholds));
         let mut lists = self.lists.lock();
-        lists.retain(|other| other.floors != floors || other.began > began);
-        if lists.iter().all(|other| other.floors != floors) {
-            lists.push(CachedList { floors, began, lists_ms, items: Arc::clone(&items) });
+        lists.retain(|other| other.thresholds != thresholds || other.began > began);
+        if lists.iter().all(|other| other.thresholds != thresholds) {
+            lists.push(CachedList { thresholds, began, lists_ms, items: Arc::clone(&items) });
         }
         items
     }

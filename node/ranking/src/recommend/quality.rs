@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 
 use bailiwick_core::ids::{ItemId, Jurisdiction};
-use bailiwick_core::policy::{CountFloors, Decision, Ratio};
+use bailiwick_core::policy::{Decision, PrivacyThresholds, Ratio};
 use bailiwick_core::ranking::{ItemLookup as _, SlateObjectives};
 use bailiwick_core::rng::CounterRng;
 use bailiwick_proto::failure::Failure;
@@ -54,7 +54,7 @@ pub struct QualityTest {
     /// The decision for an adult at `location` who consents.
     pub decision: Decision,
     pub location: Jurisdiction,
-    pub floors: CountFloors,
+    pub thresholds: PrivacyThresholds,
     /// Whether the orders are sittings of plays.
     pub is_of_plays: bool,
 }
@@ -128,7 +128,7 @@ impl QualityTest {
             let history = UserHistory { behavior: case.history.clone(), ..UserHistory::default() };
             let input = RecommendationInput {
                 decision: &self.decision,
-                floors: self.floors,
+                thresholds: self.thresholds,
                 query: &RecommendQuery { limit, items: case.in_view.clone(), ..plain.clone() },
                 now: order.at,
                 location: &self.location,
@@ -149,7 +149,8 @@ impl QualityTest {
                 boosts: Vec::new(),
                 would_gaps_tell: false,
             };
-            let evidence = Evidence::from_lists(&catalog, &lists, Some(&lists.trends), self.floors);
+            let evidence =
+                Evidence::from_lists(&catalog, &lists, Some(&lists.trends), self.thresholds);
             let slate = rank_row(&input, row, evidence.without_model()).items;
             slate
                 .iter()
@@ -159,7 +160,7 @@ impl QualityTest {
         let popular = QualityCase { kind: RowKind::Popular, ..QualityCase::default() };
         let best_sellers = rank_case(&popular, first, BEST_SELLERS_MAX);
         let ids = self.lists.numbering.item_ids();
-        let orders_min = Self::find_orders_min(self.floors.k_min);
+        let orders_min = Self::find_orders_min(self.thresholds.k_min);
         let mut rows = Vec::new();
         for kind in
             TESTED_KINDS.into_iter().filter(|kind| !self.is_of_plays || PLAYED_KINDS.contains(kind))

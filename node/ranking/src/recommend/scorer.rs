@@ -204,7 +204,7 @@ impl BlendScorer<'_> {
         sums: ScoreSums,
     ) -> Option<Complement> {
         let kind_score =
-            table.list_scores(index).find(|score| score.source == source_table::COMPLETES)?;
+            table.scores_for(index).find(|score| score.source == source_table::COMPLETES)?;
         let kind = self.plan.evidence.kind_of(index)?;
 
         let completes_seeds = kind_score.score >= COMPLEMENT_SCORE_MIN
@@ -358,7 +358,7 @@ impl CandidateScorer for BlendScorer<'_> {
 
         if !self.can_fill {
             candidates.retain(|(index, _)| {
-                table.list_scores(*index).any(|score| is_backing(self.plan.row_kind, &score))
+                table.scores_for(*index).any(|score| is_backing(self.plan.row_kind, &score))
             });
         }
         if self.interleaves_kinds() {
@@ -376,7 +376,7 @@ impl CandidateScorer for BlendScorer<'_> {
         self.can_fill && !self.interleaves_kinds()
     }
 
-    fn count_candidates(&self, source: &str, most: usize) -> usize {
+    fn candidate_quota(&self, source: &str, most: usize) -> usize {
         // A minor source retrieves one item more than a slate has, which shows whether there is a next page.
         let count = if self.is_minor(source) { most / 4 + 1 } else { most };
         // The items that fatigue discounts may be among a source's best, so it retrieves replacements for them.

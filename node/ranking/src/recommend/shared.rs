@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use bailiwick_core::ids::{Jurisdiction, UnixMillis};
 use bailiwick_core::policy::{
-    AlgorithmVariant, CountFloors, OriginQuotas, Ratio, Signal, SignalSet,
+    AlgorithmVariant, OriginQuotas, PrivacyThresholds, Ratio, Signal, SignalSet,
 };
 use bailiwick_core::ranking::{PinnedItem, RankingResult, SlateObjectives};
 use bailiwick_proto::validate::{RecommendQuery, RowBoost};
@@ -32,7 +32,7 @@ struct SlateBasis {
     granted_signals: SignalSet,
     diversity_floor: f32,
     origin_quotas: OriginQuotas,
-    floors: CountFloors,
+    thresholds: PrivacyThresholds,
     location: Jurisdiction,
     age_min: u8,
     disclosure: HistoryDisclosure,
@@ -47,7 +47,7 @@ impl SlateBasis {
         // The pattern names all fields, so that a new one can't be forgotten.
         let RecommendationInput {
             decision,
-            floors,
+            thresholds,
             query,
             now: _,
             location,
@@ -87,7 +87,7 @@ impl SlateBasis {
             granted_signals: decision.granted_signals,
             diversity_floor: decision.diversity_floor(),
             origin_quotas: decision.local_share(),
-            floors,
+            thresholds,
             location: location.clone(),
             age_min,
             disclosure,

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use bailiwick_core::ids::{ItemId, Jurisdiction, UnixMillis};
 use bailiwick_core::policy::{
-    AgeBand, AlgorithmVariant, Consent, CountFloors, Decision, DecisionInput, PackFile, PackSet,
-    Ratio, RequestFacts, Service, Signal, SupportFloor, decide,
+    AgeBand, AlgorithmVariant, Consent, Decision, DecisionInput, PackFile, PackSet,
+    PrivacyThresholds, Ratio, RequestFacts, Service, Signal, SupportFloor, decide,
 };
 use bailiwick_core::ranking::{
     AttributeCondition, AttributeFilter, Blend, Blends, CandidateScorer as _, CandidateSource,
@@ -170,7 +170,7 @@ fn ranked(catalog: &CatalogView<'_>, history: &UserHistory) -> RankingResult {
 }
 
 fn evidence<'a>(catalog: &'a CatalogView<'a>) -> Evidence<'a> {
-    Evidence::from_served(catalog, CountFloors::default())
+    Evidence::from_served(catalog, PrivacyThresholds::default())
 }
 
 fn in_categories(catalog: &CatalogView<'_>, names: &[&str]) -> PassingItems {
@@ -269,7 +269,7 @@ fn who_is_not_known_is_told_nothing_by_the_model() {
             .flat_map(|item| &item.contributions)
             .map(|(score, _)| score.source);
         assert_eq!(
-            (sources.collect::<BTreeSet<_>>(), ranking.failures),
+            (sources.collect::<BTreeSet<_>>(), ranking.source_errors),
             (["catalog"].into(), vec![])
         );
     }
@@ -314,7 +314,7 @@ fn a_very_long_history_is_ranked_by_its_newest() {
     let seeds = seeds_of(&catalog, &history, 100_000).items;
     assert!(seeds.len() == 150 && seeds[..50].iter().all(|seed| seed.index < 50));
     let ranking = ranked(&catalog, &history);
-    assert_eq!((ranking.items.len(), ranking.failures.len()), (20, 0));
+    assert_eq!((ranking.items.len(), ranking.source_errors.len()), (20, 0));
     let seen = |item: &ScoredItem| [0..50, 100..200].iter().any(|seen| seen.contains(&item.index));
     assert!(!ranking.items.iter().any(seen));
 }
@@ -409,7 +409,7 @@ fn request<'a>(
 ) -> RecommendationInput<'a> {
     RecommendationInput {
         decision,
-        floors: decision.count_floors(),
+        thresholds: decision.privacy_thresholds(),
         query,
         now: UnixMillis(1000),
         location,

@@ -5,7 +5,7 @@ use bailiwick_net::TrustBundle;
 use bailiwick_net::renewal::ProcessCertificates;
 use bailiwick_net::tls::GraceScope;
 
-use super::{NodeRestore, RestoreRefusal};
+use super::{NodeRestore, RestoreRejection};
 use crate::backup::BackupError;
 
 impl NodeRestore<'_> {
@@ -24,7 +24,7 @@ impl NodeRestore<'_> {
 
         own.verifier
             .check_own(&own.credentials)
-            .map_err(|refusal| RestoreRefusal::Certificate(Box::new(refusal)).into())
+            .map_err(|refusal| RestoreRejection::Certificate(Box::new(refusal)).into())
     }
 
     /// Refuses a trust bundle that lacks a domain. The node could not follow the log, and would wait for ever.
@@ -48,7 +48,7 @@ impl NodeRestore<'_> {
             return Ok(());
         }
 
-        Err(RestoreRefusal::UntrustedDomains(untrusted).into())
+        Err(RestoreRejection::UntrustedDomains(untrusted).into())
     }
 
     /// Requires the current receipt key. Without it, the domain could neither register the node nor replace the key.
@@ -63,6 +63,6 @@ impl NodeRestore<'_> {
             return Ok(());
         }
 
-        Err(RestoreRefusal::MissingReceiptKey(number).into())
+        Err(RestoreRejection::MissingReceiptKey(number).into())
     }
 }

@@ -1,8 +1,8 @@
-//! Makes an empty node the only member of its domain's groups, with the state of the backup. It runs offline.
+//! Restores a backup onto an empty node, offline. The node becomes the only member of its domain's Raft groups.
 //!
-//! The groups' own state machines apply the log to its end, which repeats all erasures, withdrawals and blocks. A last
-//! entry then names the new member. Its term and index are far higher, so that no revision that the lost cluster has
-//! handed out is ahead of the restored one.
+//! Each group replays its log to the end, which reapplies all erasures, withdrawals and blocks. The
+//! restore then appends a membership entry for the new node. Its term and index skip far ahead, so
+//! that revisions issued by the lost cluster compare as older.
 //!
 //! | module | job |
 //! |---|---|
@@ -12,7 +12,7 @@
 //! | `shard_split` | divides the user shards of the backup into more |
 
 mod checks;
-mod refusal;
+mod rejection;
 mod replay;
 mod shard_split;
 mod staging;
@@ -28,15 +28,15 @@ use bailiwick_core::ids::{DomainId, GroupId};
 use bailiwick_net::ProcessIdentity;
 use bailiwick_node_cluster::control::ControlState;
 use bailiwick_node_users::crypto::{DomainSecret, KeyRing};
-use bailiwick_node_users::decision_log::folder::{DECISIONS_DIR, find_place, measure_files};
+use bailiwick_node_users::decision_log::folder::{DECISIONS_DIR, measure_files, safe_join};
 use bailiwick_node_users::read::read_lineage;
 use bailiwick_proto::edge::RestoreOrder;
 use bailiwick_raft::store::{DataDir, StateStore, StoreOptions};
 use bailiwick_raft::types::{LogVersion, Membership};
 use bailiwick_raft::wal::{LogOptions, RealDisk, WriteAheadLog};
 
-pub use self::refusal::RestoreRefusal;
-use self::replay::jump_ahead;
+pub use self::rejection::RestoreRejection;
+use self::replay::restored_log_id;
 use self::shard_split::GroupLayout;
 pub use self::staging::{check_empty, restore_node, restore_node_as};
 use super::reader::{UnlockedBackup, format_time};
@@ -44,7 +44,8 @@ use super::recovery_point::{MARKS_DIR, RecoveryPoint};
 use super::{BackupError, BackupReader};
 use crate::config::NodeConfig;
 
-/// More entries than a group can commit between two copies of its log.
+/// The gap between the last log index in the backup and the first new one. It exceeds what a group can commit between
+/// two backups of its log, so no index is reused.
 pub(super) const INDEX_JUMP: u64 = 1 << 24;
 
 /// A restore in progress.
@@ -53,11 +54,11 @@ struct NodeRestore<'a> {
     /// The directory in which the node's data are put together.
     dir: &'a Path,
     backup: BackupReader,
-    options: RestoreOrder,
+    request: RestoreOrder,
     identity: ProcessIdentity,
-    /// False for a simulated node.
+    /// Whether the node has certificates. Simulated nodes don't.
     has_certificates: bool,
-    ring: Arc<dyn KeyRing>,
+    key_ring: Arc<dyn KeyRing>,
     secret: DomainSecret,
     layout: GroupLayout,
     log: WriteAheadLog,
@@ -66,7 +67,7 @@ struct NodeRestore<'a> {
     /// The lengths of the restored files of the decision logs.
     log_lengths: BTreeMap<String, u64>,
     recovery_point: RecoveryPoint,
-    /// The lines for the operator.
+    /// The messages to print for the operator.
     report: Vec<String>,
 }
 
@@ -76,7 +77,7 @@ impl<'a> NodeRestore<'a> {
         dir: &'a Path,
         config: &'a NodeConfig,
         identity: Option<ProcessIdentity>,
-        options: RestoreOrder,
+        request: RestoreOrder,
     ) -> Result<Self, BackupError> {
         let has_certificates = identity.is_none();
         let UnlockedBackup { reader: backup, identity, ring, secret } =
@@ -84,12 +85,12 @@ impl<'a> NodeRestore<'a> {
 
         let stored_groups = backup.list_stored_groups().await?;
         let layout =
-            GroupLayout::new(&identity.domain, &stored_groups, config.users_groups, options.groups);
+            GroupLayout::new(&identity.domain, &stored_groups, config.users_groups, request.groups);
 
         if let Some(written_at) = backup.store.read_last_write().await?
-            && options.lost_ms.is_some_and(|lost_ms| written_at.0 > lost_ms)
+            && request.lost_ms.is_some_and(|lost_ms| written_at.0 > lost_ms)
         {
-            return Err(BackupError::Living(format!(
+            return Err(BackupError::InUse(format!(
                 "a node of the domain wrote the backup at {}, after this invitation was made",
                 format_time(written_at)
             )));
@@ -108,10 +109,10 @@ impl<'a> NodeRestore<'a> {
             config,
             dir,
             backup,
-            options,
+            request,
             identity,
             has_certificates,
-            ring: Arc::new(ring),
+            key_ring: Arc::new(ring),
             secret,
             layout,
             log,
@@ -123,7 +124,7 @@ impl<'a> NodeRestore<'a> {
         })
     }
 
-    /// Restores the files and all groups. Returns the lines for the operator.
+    /// Restores the files and all groups, and returns the messages to print.
     async fn run(mut self) -> Result<Vec<String>, BackupError> {
         self.restore_files().await?;
         let damaged_files = std::mem::take(&mut self.report);
@@ -139,10 +140,10 @@ impl<'a> NodeRestore<'a> {
         let view = self.control.view();
         report.extend(self.recovery_point.describe(&self.identity.domain, &view.ledger));
 
-        let ownership = if self.options.is_trial {
+        let ownership = if self.request.is_trial {
             "This is a trial: it writes nothing to the backup, and calls no other node."
         } else {
-            "This node takes the backup over, so its former writer stops. `serve --restore --trial` only reads it."
+            "This node takes the backup over, so the previous writer will stop. To only read the backup, use `serve --restore --trial`."
         };
         report.push(ownership.to_owned());
 
@@ -163,8 +164,8 @@ impl<'a> NodeRestore<'a> {
     }
 
     async fn restore_folder(&mut self, folder: &str) -> Result<(), BackupError> {
-        let dir = find_place(self.dir, folder)
-            .ok_or_else(|| BackupError::damaged(folder, "has a bad name"))?;
+        let dir = safe_join(self.dir, folder)
+            .ok_or_else(|| BackupError::damaged(folder, "has an invalid name"))?;
         let files = match self.backup.store.get_manifest(folder).await {
             Ok(manifest) => manifest.files,
             Err(error) => return self.skip_damage(error, "that folder is left out"),
@@ -172,8 +173,8 @@ impl<'a> NodeRestore<'a> {
 
         durable::create_private_dir(&dir).map_err(BackupError::io("create", &dir))?;
         for (name, length) in files {
-            let path = find_place(&dir, &name)
-                .ok_or_else(|| BackupError::damaged(folder, "names a bad file"))?;
+            let path = safe_join(&dir, &name)
+                .ok_or_else(|| BackupError::damaged(folder, "lists an invalid file name"))?;
 
             if let Err(error) = self.restore_file(&format!("{folder}/{name}"), length, &path).await
             {
@@ -203,51 +204,51 @@ impl<'a> NodeRestore<'a> {
         groups.retain(|group| group.pinned_to().is_none());
 
         for group in &groups {
-            let (opened, reach) = self.replay_group(group).await?;
+            let (replica, complete_until) = self.replay_group(group).await?;
             self.check_certificate()?;
             self.check_receipt_key()?;
             self.layout.check_counts(&self.control.view().ledger)?;
 
-            let reader = opened.machine.reader();
-            let stored = reader.applied_state().membership;
-            let members = stored.membership();
+            let reader = replica.machine.reader();
+            let stored_membership = reader.applied_state().membership;
+            let members = stored_membership.membership();
             let has_other_domains =
                 members.nodes().any(|(_, member)| member.domain != self.identity.domain);
-            if has_other_domains && !self.options.whole_cluster {
-                return self.leave_to_other_domains(group, members, reader.log_version());
+            if has_other_domains && !self.request.whole_cluster {
+                return self.discard_global_group(group, members, reader.log_version());
             }
 
-            self.recovery_point.note_group(group, reach);
-            let log_id = jump_ahead(&opened.machine);
-            self.become_sole_member(group, opened, log_id).await?;
+            self.recovery_point.note_group(group, complete_until);
+            let log_id = restored_log_id(&replica.machine);
+            self.become_sole_member(group, replica, log_id).await?;
         }
 
         Ok(())
     }
 
     /// Drops a replayed global group, because the other domains have a newer state of it.
-    fn leave_to_other_domains(
+    fn discard_global_group(
         &mut self,
         group: &GroupId,
         members: &Membership,
         version: LogVersion,
     ) -> Result<(), BackupError> {
         self.check_trust()?;
-        if self.layout.is_shard_split() && version < LogVersion::DIVIDED_GROUPS {
-            return Err(RestoreRefusal::SplitBeforeUpgrade.into());
+        if self.layout.is_shard_split() && version < LogVersion::SHARD_SPLIT {
+            return Err(RestoreRejection::SplitBeforeUpgrade.into());
         }
 
-        // What was said about the replay no longer applies.
+        // The group is discarded, so drop the messages about its replay.
         self.report.clear();
         self.report.push(
             "The policies and the catalog will come from the other domains. If none is left, restore with --whole-cluster."
                 .to_owned(),
         );
-        self.report.extend(advise_recovery(members, &self.identity.domain));
+        self.report.extend(quorum_recovery_hint(members, &self.identity.domain));
         if self.config.seeds.is_empty() {
             self.report.push(
-                "This node knows no node of another domain, so it waits to be called at a former address. \
-                 At a new one, restore with a newer copy of pki/."
+                "No seed nodes are configured, so other domains can reach this node only at a previous address. \
+                 If its address has changed, restore with a newer copy of pki/."
                     .to_owned(),
             );
         }
@@ -256,25 +257,25 @@ impl<'a> NodeRestore<'a> {
     }
 
     async fn restore_user_shards(&mut self) -> Result<(), BackupError> {
-        let split_index = self.find_split_index().await?;
+        let split_index = self.compute_split_index().await?;
         let mut first_lineage = None;
 
         for group in &self.layout.list_stored() {
-            let (opened, reach) = self.replay_group(group).await?;
-            self.recovery_point.note_group(group, reach);
+            let (replica, complete_until) = self.replay_group(group).await?;
+            self.recovery_point.note_group(group, complete_until);
 
-            let lineage = read_lineage(&opened.machine.reader().into())
+            let lineage = read_lineage(&replica.machine.reader().into())
                 .map_err(BackupError::in_group("read the lineage of", group))?;
             let first = first_lineage.get_or_insert_with(|| lineage.clone());
             self.layout.check_lineage(first.as_ref(), lineage.as_ref())?;
 
-            let mut log_id = jump_ahead(&opened.machine);
+            let mut log_id = restored_log_id(&replica.machine);
             if self.layout.is_shard_split() {
                 log_id.index = split_index;
                 let lineage = self.layout.extend_lineage(lineage, split_index);
-                let children = self.layout.split_group(
+                let children = self.layout.split_shard(
                     &self.store,
-                    &self.ring,
+                    &self.key_ring,
                     &self.secret,
                     group,
                     lineage,
@@ -283,23 +284,23 @@ impl<'a> NodeRestore<'a> {
                 for child in &children {
                     self.become_sole_member(child, self.open_replica(child, None)?, log_id).await?;
                 }
-                self.report.push(format!("{group} is divided into {} groups.", children.len() + 1));
+                self.report.push(format!("{group} was split into {} shards.", children.len() + 1));
             }
 
-            self.become_sole_member(group, opened, log_id).await?;
+            self.become_sole_member(group, replica, log_id).await?;
         }
 
         Ok(())
     }
 
-    /// Returns the index at which the logs of all shards begin after a split. They share it, so that the index of any
-    /// chain tells whether the chain is from before the split.
-    async fn find_split_index(&self) -> Result<u64, BackupError> {
+    /// Returns the first log index of all shards after a split. It is the same for all, so a backup chain with a lower
+    /// index predates the split.
+    async fn compute_split_index(&self) -> Result<u64, BackupError> {
         let mut last_index = 0;
 
         for group in self.layout.list_stored() {
             let name = group.to_string();
-            let Some(manifest) = self.backup.store.find_either_manifest(&name).await? else {
+            let Some(manifest) = self.backup.store.read_manifest_or_spare(&name).await? else {
                 continue;
             };
             for chain in &manifest.chains {
@@ -318,8 +319,8 @@ impl<'a> NodeRestore<'a> {
         if !matches!(error, BackupError::Damaged { .. }) {
             return Err(error);
         }
-        if !self.options.skips_damage {
-            return Err(RestoreRefusal::Damaged(Box::new(error)).into());
+        if !self.request.skips_damage {
+            return Err(RestoreRejection::Damaged(Box::new(error)).into());
         }
 
         self.report.push(format!("{error}: {consequence}."));
@@ -327,27 +328,28 @@ impl<'a> NodeRestore<'a> {
     }
 }
 
-/// Returns the step that the other domains must take first, if they have no majority without the restored one.
-fn advise_recovery(members: &Membership, restored: &DomainId) -> Option<String> {
+/// Returns recovery instructions if the other domains have no quorum without the restored one.
+fn quorum_recovery_hint(members: &Membership, restored_domain: &DomainId) -> Option<String> {
     let (lost_voters, other_voters): (Vec<_>, Vec<_>) = members
         .voter_ids()
         .filter_map(|id| members.get_node(&id))
-        .partition(|member| member.domain == *restored);
+        .partition(|member| member.domain == *restored_domain);
     if other_voters.len() > lost_voters.len() {
         return None;
     }
 
-    // A domain with a voter is the better place to recover from, but a learner will do.
+    // Prefer a surviving voter's domain for the recovery, and fall back to a learner's.
     let survivor = other_voters
         .into_iter()
         .chain(members.nodes().map(|(_, member)| member))
-        .find(|member| member.domain != *restored)?;
-    let lost: Vec<_> = lost_voters.iter().map(|member| member.node_id().to_string()).collect();
+        .find(|member| member.domain != *restored_domain)?;
+    let lost_node_ids: Vec<_> =
+        lost_voters.iter().map(|member| member.node_id().to_string()).collect();
 
     Some(format!(
-        "They have no majority without {restored}. Unless they have recovered it, stop this node, \
+        "The other domains have no majority without {restored_domain}. If they have not been recovered yet, stop this node, \
          run `bailiwick cluster recover --domain {} --lost {}`, and start it again.",
         survivor.domain,
-        lost.join(",")
+        lost_node_ids.join(",")
     ))
 }

@@ -17,7 +17,7 @@ use openraft::storage::{RaftLogStorage as _, RaftStateMachine as _};
 use openraft::{EntryPayload, RaftSnapshotBuilder as _};
 use prost::Message as _;
 
-use super::{INDEX_JUMP, NodeRestore, RestoreRefusal};
+use super::{INDEX_JUMP, NodeRestore, RestoreRejection};
 use crate::backup::BackupError;
 use crate::backup::chains::chain_folder;
 use crate::backup::reader::{find_unbroken, format_time};
@@ -43,7 +43,7 @@ fn read_command_time(entry: &Entry) -> Option<UnixMillis> {
 }
 
 /// Returns the position of the entry that names the new member.
-pub(super) fn jump_ahead(machine: &GroupStateMachine) -> LogId {
+pub(super) fn restored_log_id(machine: &GroupStateMachine) -> LogId {
     let last = machine.reader().applied_state().last_applied.unwrap_or(LogId::new_term_index(0, 0));
     LogId::new_term_index(last.leader_id.term + TERM_JUMP, last.index + INDEX_JUMP)
 }
@@ -61,15 +61,18 @@ impl NodeRestore<'_> {
         until: Option<UnixMillis>,
     ) -> Result<OpenedGroup, BackupError> {
         // Only a user shard has a cipher.
-        let machine = match RecordCipher::new(group.clone(), Arc::clone(&self.ring), &self.secret) {
-            Ok(cipher) => Arc::new(
-                UsersMachine::new(cipher.into(), Arc::default())
-                    .with_part(until.map_or(AppliedPart::All, AppliedPart::WishesAfter))
-                    .with_restored_logs(self.log_lengths.clone()),
-            ),
-            Err(_) => GlobalViews { control: Arc::clone(&self.control), ..GlobalViews::default() }
-                .build_machine(group, until),
-        };
+        let machine =
+            match RecordCipher::new(group.clone(), Arc::clone(&self.key_ring), &self.secret) {
+                Ok(cipher) => Arc::new(
+                    UsersMachine::new(cipher.into(), Arc::default())
+                        .with_part(until.map_or(AppliedPart::All, AppliedPart::WishesAfter))
+                        .with_restored_logs(self.log_lengths.clone()),
+                ),
+                Err(_) => {
+                    GlobalViews { control: Arc::clone(&self.control), ..GlobalViews::default() }
+                        .build_machine(group, until)
+                }
+            };
 
         open_group(
             &self.log,
@@ -91,7 +94,7 @@ impl NodeRestore<'_> {
         // The ledger is always restored to its end, so that no revocation is undone.
         let until = match group {
             GroupId::Control => None,
-            _ => self.options.until_ms.map(UnixMillis),
+            _ => self.request.until_ms.map(UnixMillis),
         };
         let mut opened = self.open_replica(group, until)?;
 
@@ -124,7 +127,7 @@ impl NodeRestore<'_> {
             self.skip_damage(error, "its spare stands in")?;
         }
 
-        let Some(manifest) = self.backup.store.find_either_manifest(&name).await? else {
+        let Some(manifest) = self.backup.store.read_manifest_or_spare(&name).await? else {
             return Err(BackupError::damaged(&format!("{name}/manifest"), "is missing"));
         };
         self.backup.check_epoch(&manifest)?;
@@ -152,7 +155,7 @@ impl NodeRestore<'_> {
 
         // Times are printed in whole seconds, so this rounds up.
         let earliest = UnixMillis(chains.first().map_or(0, |chain| chain.began_ms + 1000));
-        Err(RestoreRefusal::NoSnapshot { group: group.clone(), earliest }.into())
+        Err(RestoreRejection::NoSnapshot { group: group.clone(), earliest }.into())
     }
 
     async fn install_snapshot(
@@ -234,7 +237,7 @@ impl NodeRestore<'_> {
 
         let mut version = machine.reader().log_version();
         if self.layout.is_shard_split() {
-            version = version.max(LogVersion::DIVIDED_GROUPS);
+            version = version.max(LogVersion::SHARD_SPLIT);
         }
         let member = GroupMember::new(self.identity.to_node_location(), version);
         let membership =

@@ -8,12 +8,12 @@ use bailiwick_node_users::RecordCipher;
 use bailiwick_node_users::crypto::{DomainSecret, KeyRing};
 use bailiwick_node_users::schema::FORMAT;
 use bailiwick_node_users::shard_split::ShardSplit;
-use bailiwick_proto::store::LineageRow;
+use bailiwick_proto::store::LineageRecord;
 use bailiwick_raft::store::StateStore;
 use bailiwick_raft::store::group::AppliedUpdate;
 use bailiwick_raft::store::machine::StateView;
 
-use super::RestoreRefusal;
+use super::RestoreRejection;
 use crate::backup::BackupError;
 
 /// The number of user shards in a backup, and in the node that is restored from it.
@@ -66,7 +66,7 @@ impl GroupLayout {
             return Err(self.name_missing_group());
         }
         if stated > stored && !wanted.is_multiple_of(stated) {
-            return Err(RestoreRefusal::SplitSinceBackup(stated).into());
+            return Err(RestoreRejection::SplitSinceBackup(stated).into());
         }
 
         let is_multiple = wanted > 0 && wanted.is_multiple_of(stored);
@@ -81,19 +81,19 @@ impl GroupLayout {
         } else {
             "set `users_groups` as it was".to_owned()
         };
-        Err(RestoreRefusal::ShardCount { stored, wanted, remedy }.into())
+        Err(RestoreRejection::ShardCount { stored, wanted, remedy }.into())
     }
 
     /// Checks that a restored group is of the same split as the backup's first one. Groups are copied one by one, so
     /// a backup that ended during a split has parents that lack users, or that have too many.
     pub(super) fn check_lineage(
         &self,
-        first: Option<&LineageRow>,
-        own: Option<&LineageRow>,
+        first: Option<&LineageRecord>,
+        own: Option<&LineageRecord>,
     ) -> Result<(), BackupError> {
         let shards = first.map(|lineage| lineage.groups);
         if shards != own.map(|lineage| lineage.groups) {
-            return Err(RestoreRefusal::UnfinishedSplit.into());
+            return Err(RestoreRejection::UnfinishedSplit.into());
         }
         if shards.is_some_and(|count| count != u32::from(self.stored)) {
             return Err(self.name_missing_group());
@@ -106,20 +106,24 @@ impl GroupLayout {
     }
 
     /// Returns the lineage of a group's child shards, whose logs begin at `first_index`.
-    pub(super) fn extend_lineage(&self, own: Option<LineageRow>, first_index: u64) -> LineageRow {
+    pub(super) fn extend_lineage(
+        &self,
+        own: Option<LineageRecord>,
+        first_index: u64,
+    ) -> LineageRecord {
         let mut former_groups = own.unwrap_or_default().former_groups;
         former_groups.push(self.stored.into());
-        LineageRow { format: FORMAT, groups: self.wanted.into(), former_groups, first_index }
+        LineageRecord { format: FORMAT, groups: self.wanted.into(), former_groups, first_index }
     }
 
     /// Moves the records of a restored group to its child shards, and returns these. Blocks on the disk.
-    pub(super) fn split_group(
+    pub(super) fn split_shard(
         &self,
         store: &StateStore,
         ring: &Arc<dyn KeyRing>,
         secret: &DomainSecret,
         parent: &GroupId,
-        lineage: LineageRow,
+        lineage: LineageRecord,
     ) -> Result<Vec<GroupId>, BackupError> {
         let cipher = RecordCipher::new(parent.clone(), Arc::clone(ring), secret)
             .map_err(BackupError::in_group("decrypt", parent))?;

@@ -26,7 +26,7 @@ const RESTORED_ENTRIES: [&str; 6] =
 /// Checks that a directory holds no node's data.
 pub fn check_empty(data_dir: &Path) -> Result<(), BackupError> {
     if RESTORED_ENTRIES.iter().any(|name| data_dir.join(name).exists()) {
-        return Err(BackupError::Living(format!(
+        return Err(BackupError::InUse(format!(
             "{} holds a node's data, and a restore overwrites nothing: stop the node, and move them away",
             data_dir.display()
         )));

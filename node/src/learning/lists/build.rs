@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::limits::LEADING_POPULAR_ITEMS_MAX;
-use bailiwick_core::policy::CountFloors;
+use bailiwick_core::policy::PrivacyThresholds;
 use bailiwick_core::ranking::{Blends, ItemLookup as _, tag_to_language_key};
 use bailiwick_learning::{DomainLists, ItemNumbering, Purchase, TimedHistory, count_test_items};
 use bailiwick_node_ranking::models::ServedLists;
@@ -96,17 +96,17 @@ impl FederatedLearning {
     pub(super) async fn draft_lists(
         self: &Arc<Self>,
         shards: Vec<UserShard>,
-        floors: CountFloors,
+        thresholds: PrivacyThresholds,
         stamp: ListsStamp,
     ) -> Result<ListsDraft, Failure> {
         let sources = self.read_sources(shards, CountScope::All).await?;
-        self.run_blocking(move |learning| learning.build_lists(sources, floors, stamp)).await
+        self.run_blocking(move |learning| learning.build_lists(sources, thresholds, stamp)).await
     }
 
     /// Reads all groups and builds the lists that may go to other domains.
     pub(in crate::learning) async fn build_shared_lists(
         self: &Arc<Self>,
-        floors: CountFloors,
+        thresholds: PrivacyThresholds,
         stamp: ListsStamp,
     ) -> Result<ServedLists, Failure> {
         let shards = self.confirm_users().await?;
@@ -115,7 +115,7 @@ impl FederatedLearning {
             self.read_sources(shards, CountScope::Shareable).await?;
         self.run_in_background(move || {
             let release =
-                CountRelease::for_other_domains(&items, &all_ids, &counts, &mut users, floors);
+                CountRelease::for_other_domains(&items, &all_ids, &counts, &mut users, thresholds);
             let lists = build_from_all_users(&release, &users)?;
             Ok(ServedLists { numbering, lists, stamp, ..ServedLists::default() })
         })
@@ -143,12 +143,12 @@ impl FederatedLearning {
     fn build_lists(
         &self,
         sources: ListSources,
-        floors: CountFloors,
+        thresholds: PrivacyThresholds,
         stamp: ListsStamp,
     ) -> Result<ListsDraft, Failure> {
         let ListSources { items, blends, numbering, all_ids, mut users, counts } = sources;
         let release = self.block_on_background(|| {
-            CountRelease::new(&items, &all_ids, &counts, &mut users, floors)
+            CountRelease::new(&items, &all_ids, &counts, &mut users, thresholds)
         })?;
         let lists = self.block_on_background(|| build_from_all_users(&release, &users))??;
         let taken: Vec<_> = users.iter().map(UserHistory::drop_skips).collect();
@@ -202,7 +202,7 @@ impl FederatedLearning {
             lists: Arc::new(ServedLists { numbering, lists, ..ServedLists::default() }),
             orders: split.held_back,
             teaches_profile: are_histories_orders(&draft.users),
-            floors: draft.release.floors(),
+            thresholds: draft.release.thresholds(),
         };
         Ok(lesson.improve_blends(blends, &self.catalog))
     }
@@ -241,7 +241,7 @@ impl FederatedLearning {
                 .flat_map(|(user, count)| (0..count).map(move |later| user.without_last(later)))
                 .collect(),
             popular: popular.into(),
-            floors: draft.release.floors(),
+            thresholds: draft.release.thresholds(),
         };
         Ok(lesson.learn_blends(&self.catalog))
     }

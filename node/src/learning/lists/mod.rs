@@ -15,7 +15,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bailiwick_base::clock::steady_ticks;
-use bailiwick_core::policy::CountFloors;
+use bailiwick_core::policy::PrivacyThresholds;
 use bailiwick_node_cluster::control::is_running;
 use bailiwick_node_ranking::models::ServedLists;
 use bailiwick_proto::failure::Failure;
@@ -79,7 +79,7 @@ struct BuildTerms {
     /// The latest run that has ended, with its model in service.
     run: Vec<u8>,
     model: Option<Vec<u8>>,
-    floors: CountFloors,
+    thresholds: PrivacyThresholds,
     /// The run of each release that another domain has sent.
     received_runs: BTreeMap<String, Vec<u8>>,
     received_model: Vec<u8>,
@@ -177,8 +177,8 @@ impl ListsBuilder {
         let blends_age = Duration::from_millis(built_ms.abs_diff(stamp.blends_ms));
         let are_blends_recent = has_same_terms && blends_age < BLENDS_AGE_MAX;
         let began = Instant::now();
-        let floors = terms.floors;
-        let draft = learning.draft_lists(shards, floors, stamp).await?;
+        let thresholds = terms.thresholds;
+        let draft = learning.draft_lists(shards, thresholds, stamp).await?;
         let pause = learning.pause_after(began.elapsed());
         let finished = learning.run_blocking(move |it| it.finish_lists(draft, are_blends_recent));
         learning.serve_lists(finished.await?).await?;
@@ -204,8 +204,8 @@ impl FederatedLearning {
     }
 
     /// Returns the strictest floors among the packs of this domain.
-    pub(crate) fn domain_floors(&self) -> CountFloors {
-        self.policy.find_release_floors(CountFloors::default(), (self.clock)())
+    pub(crate) fn domain_floors(&self) -> PrivacyThresholds {
+        self.policy.release_thresholds(PrivacyThresholds::default(), (self.clock)())
     }
 
     fn pause_after(&self, build_time: Duration) -> Duration {
@@ -222,7 +222,7 @@ impl FederatedLearning {
         BuildTerms {
             run,
             model,
-            floors: self.domain_floors(),
+            thresholds: self.domain_floors(),
             received_runs: self.list_received_runs(),
             received_model: self.read_chosen_model(),
         }

@@ -50,7 +50,7 @@ impl FederatedLearning {
             return Ok(draft.lists);
         }
         let mut result = QualityResult { order_count, is_of_plays, ..QualityResult::default() };
-        let orders_min = QualityTest::find_orders_min(draft.release.floors().k_min) as usize;
+        let orders_min = QualityTest::find_orders_min(draft.release.thresholds().k_min) as usize;
         if let Some(cut) = choose_cut(&mut times)
             && let earlier = times.partition_point(|at| *at < cut)
             && earlier.min(times.len() - earlier) >= orders_min
@@ -75,8 +75,12 @@ impl FederatedLearning {
         test.orders.truncate(HELD_BACK_MAX);
         let orders = std::mem::take(&mut test.orders);
         let lists = Arc::clone(&test.lists);
-        let lesson =
-            OrderTrainingData { lists, orders, teaches_profile: false, floors: test.floors };
+        let lesson = OrderTrainingData {
+            lists,
+            orders,
+            teaches_profile: false,
+            thresholds: test.thresholds,
+        };
         let blends = lesson.improve_blends(test.lists.blends, &self.catalog);
         test.orders = lesson.orders;
         drop(lesson.lists);
@@ -134,7 +138,7 @@ fn prepare_test(
 ) -> Result<QualityTest, Failure> {
     let ListsDraft { items, users, counts, release, mixer, .. } = draft;
     let numbering = Arc::clone(&draft.lists.numbering);
-    let floors = release.floors();
+    let thresholds = release.thresholds();
     let mut unlinked = release.list_unlinked_orders(counts, &numbering);
     unlinked.retain(|_| !is_of_plays);
     let mut orders = Vec::new();
@@ -152,7 +156,7 @@ fn prepare_test(
     for group in counts.iter_mut() {
         group.drop_later_orders(cut);
     }
-    *release = CountRelease::new(items, &numbering, counts, users, floors);
+    *release = CountRelease::new(items, &numbering, counts, users, thresholds);
     let sales = release.rewind_counters(&unlinked, users, cut);
     let mut popular: Vec<_> = numbering.item_ids().iter().cloned().zip(sales).collect();
     popular.retain(|(_, sales)| *sales > 0.0);
@@ -175,7 +179,7 @@ fn prepare_test(
         orders,
         decision,
         location,
-        floors,
+        thresholds,
         is_of_plays,
     })
 }

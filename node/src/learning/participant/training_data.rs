@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bailiwick_core::ids::{ItemId, Jurisdiction, UnixMillis};
 use bailiwick_core::pinned::Pinned;
-use bailiwick_core::policy::{ApplicableLaw, PackSet, Signal, decide_with};
+use bailiwick_core::policy::{ApplicablePolicy, PackSet, Signal, decide_with};
 use bailiwick_core::ranking::{ItemLookup as _, tag_to_language_key};
 use bailiwick_learning::{
     CircleTerms, InteractionMatrix, ItemNumbering, LanguageShares, ProbeSampler, TasteGroups,
@@ -46,12 +46,12 @@ struct TrainingJudge<'a> {
     view: CircleView,
     audience: Option<&'a RunAudience>,
     /// The law of each home on the day when the served model was learned.
-    former_laws: RefCell<BTreeMap<Jurisdiction, ApplicableLaw>>,
+    former_laws: RefCell<BTreeMap<Jurisdiction, ApplicablePolicy>>,
 }
 
 impl TrainingJudge<'_> {
     fn find_permission(&self, person: &TrainingProfile) -> TrainingPermission {
-        let is_lawful = self.may_train_under(&self.resolve_law(person), person);
+        let is_lawful = self.may_train_under(&self.resolve_policy(person), person);
         if is_lawful && self.audience.is_none_or(|run| self.can_join(&run.terms, person)) {
             TrainingPermission::Granted
         } else if let Some(model) = self.audience.and_then(|run| run.served.as_ref())
@@ -66,10 +66,12 @@ impl TrainingJudge<'_> {
 
     fn has_sensitive_signal(&self, person: &TrainingProfile) -> bool {
         let facts = person.to_request_facts();
-        decide_with(&self.resolve_law(person), &facts).granted_signals.contains(Signal::Sensitive)
+        decide_with(&self.resolve_policy(person), &facts)
+            .granted_signals
+            .contains(Signal::Sensitive)
     }
 
-    fn resolve_law(&self, person: &TrainingProfile) -> Arc<ApplicableLaw> {
+    fn resolve_policy(&self, person: &TrainingProfile) -> Arc<ApplicablePolicy> {
         let home = &person.facts.home;
         let policy = &self.learning.policy;
         policy.apply_leases(&policy.resolve(home, home, self.view.now), home, home)
@@ -80,11 +82,11 @@ impl TrainingJudge<'_> {
         let day = model.learned_at.utc_date().unwrap_or_default();
         let mut laws = self.former_laws.borrow_mut();
         let law =
-            laws.entry(home.clone()).or_insert_with(|| model.packs.resolve_law(home, home, day));
+            laws.entry(home.clone()).or_insert_with(|| model.packs.resolve_policy(home, home, day));
         self.may_train_under(law, person)
     }
 
-    fn may_train_under(&self, law: &ApplicableLaw, person: &TrainingProfile) -> bool {
+    fn may_train_under(&self, law: &ApplicablePolicy, person: &TrainingProfile) -> bool {
         let epsilon = self.audience.and_then(|run| run.total_epsilon);
         may_train_on(law, person, &self.learning.local_domain, epsilon)
     }

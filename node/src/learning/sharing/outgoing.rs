@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bailiwick_core::hash::sha256_of;
 use bailiwick_core::ids::{DomainId, ItemId};
-use bailiwick_core::policy::CountFloors;
+use bailiwick_core::policy::PrivacyThresholds;
 use bailiwick_node_ranking::models::ModelFile;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::ListsStamp;
@@ -42,7 +42,7 @@ struct ReleaseTerms {
     /// The latest run that has ended.
     run: Vec<u8>,
     model: Option<ModelManifest>,
-    floors: CountFloors,
+    thresholds: PrivacyThresholds,
 }
 
 impl FederatedLearning {
@@ -60,7 +60,8 @@ impl FederatedLearning {
         };
         let model = self.circle_view().lawful_models(self.domain()).active;
         let model = model.filter(|it| Some(&it.sha256) == self.models.served_hash().as_ref());
-        let terms = ReleaseTerms { receivers, run: own.run, model, floors: self.domain_floors() };
+        let terms =
+            ReleaseTerms { receivers, run: own.run, model, thresholds: self.domain_floors() };
         let now = (self.clock)();
         let last = self.sharing.outgoing.lock().clone();
         let is_current = last.as_ref().is_some_and(|last| {
@@ -73,7 +74,7 @@ impl FederatedLearning {
         }
 
         let stamp = ListsStamp { built_ms: now.0, run: terms.run.clone(), ..ListsStamp::default() };
-        let lists = self.build_shared_lists(terms.floors, stamp).await?;
+        let lists = self.build_shared_lists(terms.thresholds, stamp).await?;
         let last_model = last.and_then(|last| last.model.clone());
         let release = self.run_blocking(move |learning| {
             let model = match &terms.model {

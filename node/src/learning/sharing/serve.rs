@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bailiwick_core::ids::{DomainId, ItemId};
-use bailiwick_core::policy::CountFloors;
+use bailiwick_core::policy::PrivacyThresholds;
 use bailiwick_learning::{DomainLists, ItemNumbering, ReceivedLists};
 use bailiwick_node_ranking::models::{ServedLists, ServedModel};
 use bailiwick_proto::failure::Failure;
@@ -16,7 +16,7 @@ use crate::learning::FederatedLearning;
 pub(in crate::learning) struct ListMixer {
     /// The lists of each sender, with the own number of each of their items.
     senders: Vec<(Arc<ServedLists>, Vec<Option<u32>>)>,
-    floors: CountFloors,
+    thresholds: PrivacyThresholds,
 }
 
 impl ListMixer {
@@ -30,7 +30,7 @@ impl ListMixer {
             .senders
             .iter()
             .map(|(sent, numbers)| ReceivedLists { lists: &sent.lists, numbers });
-        own.mix_with(&received.collect::<Vec<_>>(), self.floors)
+        own.mix_with(&received.collect::<Vec<_>>(), self.thresholds)
     }
 }
 
@@ -62,7 +62,7 @@ impl FederatedLearning {
         numbering: &ItemNumbering,
         received: &BTreeMap<DomainId, Arc<ReceivedRelease>>,
     ) -> ListMixer {
-        let mut mixer = ListMixer { senders: Vec::new(), floors: self.domain_floors() };
+        let mut mixer = ListMixer { senders: Vec::new(), thresholds: self.domain_floors() };
         let with_counts = received.values().map(|release| &release.lists);
         for sent in with_counts.filter(|sent| !sent.lists.is_empty()) {
             // An item may have become sensitive since the sender built its release.

@@ -108,7 +108,7 @@ impl RecommendService {
             let Some((_, person)) = next else { break };
             let Some(person) = &person else { continue };
             let person = context.open_local(person)?;
-            let law = context.resolve_law(&person.facts.home, &person.facts.home);
+            let law = context.resolve_policy(&person.facts.home, &person.facts.home);
             let has_history = person.profile.entries().next().is_some();
             if has_history && may_train_on(&law, person, &context.local_domain, None) {
                 people.push(person.clone());
@@ -158,7 +158,7 @@ impl RecommendService {
             Some(FactChange::Language(language)) => query.language = Some(language.clone()),
             None => {}
         }
-        let decision = decide_with(&self.context.resolve_law(place, place), &facts);
+        let decision = decide_with(&self.context.resolve_policy(place, place), &facts);
         Ok(RankedCase { age_min: decision.trace.age, decision, place: place.clone(), query })
     }
 
@@ -172,7 +172,7 @@ impl RecommendService {
             history: &build_history(Some(record), &[], case.decision.granted_signals).into(),
             disclosure: HistoryDisclosure::Hidden,
             shown: &ShownItems::default(),
-            floors: self.privacy_thresholds(&case.decision),
+            thresholds: self.privacy_thresholds(&case.decision),
             popular: &self.popular_items(&case.decision),
             exposure: Default::default(),
             objectives: self.ranking.objectives,

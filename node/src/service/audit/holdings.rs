@@ -32,7 +32,7 @@ impl AuditService {
         let homes: BTreeSet<_> =
             context.policy.list_homes(context.domain(), context.now()).into_iter().collect();
         let describe = |home| {
-            let law = context.resolve_law(home, home);
+            let law = context.resolve_policy(home, home);
             let others = view.domains.keys().filter(|domain| *domain != context.domain());
             let title = law.home.resolution.files().first().map(|file| file.title().to_owned());
             v1::PlaceOfData {
@@ -62,7 +62,7 @@ impl AuditService {
     pub(super) fn list_holdings(&self) -> Vec<v1::DataHolding> {
         let members = self.parts.groups.iter().flat_map(|group| {
             let kind = match group.id() {
-                GroupId::Control => "The law, and the list of machines",
+                GroupId::Control => "The policies, and the list of machines",
                 GroupId::Catalog(_) => "The catalog",
                 _ => USERS,
             };

@@ -9,7 +9,7 @@ use bailiwick_node_users::decision_log::folder::{LogFileName, MEMBERS_FILE};
 use bailiwick_node_users::decision_log::{check_file, count_sealed};
 use bailiwick_node_users::read::read_log_heads;
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::store::LogHeadRow;
+use bailiwick_proto::store::LogHeadRecord;
 use bailiwick_proto::{v1, validate};
 use data_encoding::HEXLOWER;
 use futures::FutureExt as _;
@@ -52,7 +52,7 @@ impl AuditedFile {
 /// One answer under way.
 struct LogPage {
     audit: v1::LogAudit,
-    heads: BTreeMap<String, LogHeadRow>,
+    heads: BTreeMap<String, LogHeadRecord>,
     /// The nodes that answer, each with the lengths of its files.
     holders: Vec<(NodeId, BTreeMap<String, u64>)>,
     /// The logs of lost nodes, each with the lengths of the files that the backup had.
@@ -232,7 +232,7 @@ impl AuditService {
         page.audit.files += 1;
         if page.note_loss(file, bytes.len() as u64, sealed) {
             // The digest covers bytes that are gone. The chain and the backup's key vouch for the rest.
-            heads = LogHeadRow::default();
+            heads = LogHeadRecord::default();
             is_cut = true;
         }
         self.check_signature(page, path, &heads);
@@ -259,7 +259,7 @@ impl AuditService {
         Ok((!start.is_empty()).then(|| (start, (!is_cut).then_some(end))))
     }
 
-    fn check_signature(&self, page: &mut LogPage, path: &str, heads: &LogHeadRow) {
+    fn check_signature(&self, page: &mut LogPage, path: &str, heads: &LogHeadRecord) {
         let length = count_sealed(heads);
         let ledger = self.context.policy.read_ledger();
         if length == 0 {

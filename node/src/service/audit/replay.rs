@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::{
-    ApplicableLaw, Decision, DecisionInput, PackSet, ReasonCode, decide, decide_with,
+    ApplicablePolicy, Decision, DecisionInput, PackSet, ReasonCode, decide, decide_with,
 };
 use bailiwick_ledger::Ledger;
 use bailiwick_node_users::decision_log::{LoggedRecord, record_to_input};
@@ -48,7 +48,7 @@ fn may_follow(record: &DecisionRecord, packs: &PackSet, input: &DecisionInput) -
     let strict = PackSet::empty();
     [(packs, packs), (&strict, &strict), (packs, &strict), (&strict, packs)].into_iter().any(
         |(home, location)| {
-            let law = ApplicableLaw::new(
+            let law = ApplicablePolicy::new(
                 home.resolve_place(&input.home, input.date),
                 location.resolve_place(&input.location, input.date),
             );
@@ -115,7 +115,7 @@ impl DecisionReplayer {
         let terms = if record.variant == due.variant.to_string() { " on other terms" } else { "" };
         (!is_right).then(|| {
             format!(
-                "the log has {}, and the law of that time gives {}{terms}",
+                "the log has {}, and the policy of that time gives {}{terms}",
                 record.variant, due.variant
             )
         })

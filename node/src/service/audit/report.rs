@@ -11,7 +11,7 @@ use bailiwick_core::report::{CensusCell, CensusPeriod, day_to_month, release_cel
 use bailiwick_core::time::DAY_MS;
 use bailiwick_node_users::read::{RecordReader, read_census};
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::store::{CaseRow, CensusLabel};
+use bailiwick_proto::store::{CaseRecord, CensusLabel};
 use bailiwick_proto::{v1, validate};
 use prost::Message as _;
 
@@ -136,7 +136,7 @@ impl AuditService {
 
     /// A place that is counted under a larger one would show false zeros. So the report is about that one, and says so.
     fn widen_place(&self, place: Jurisdiction) -> Jurisdiction {
-        let law = self.context.resolve_law(&place, &place);
+        let law = self.context.resolve_policy(&place, &place);
         let counted =
             law.packs.first().and_then(|pack| name_counted_place(pack, &place).parse().ok());
         counted.filter(|counted| place.is_within(counted)).unwrap_or(place)
@@ -148,7 +148,7 @@ impl AuditService {
 
     /// A place without a pack of its own lives under another's.
     fn is_pack_of(&self, code: &str, place: Option<&Jurisdiction>) -> bool {
-        let law = place.map(|place| self.context.resolve_law(place, place));
+        let law = place.map(|place| self.context.resolve_policy(place, place));
         law.is_some_and(|law| law.packs.first().is_some_and(|pack| pack.pack.to_string() == code))
     }
 
@@ -228,7 +228,7 @@ impl AuditService {
                     break;
                 }
             }
-            let is_late = |case: &CaseRow| {
+            let is_late = |case: &CaseRecord| {
                 case.answered_ms.is_none()
                     && case.due_ms - now_ms < (case.due_ms - case.received_ms) / LEFT_SHARE_DIVISOR
             };

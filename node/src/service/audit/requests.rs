@@ -2,14 +2,14 @@
 
 use bailiwick_core::time::DAY_MS;
 use bailiwick_node_users::read::StoredCase;
-use bailiwick_proto::store::CaseRow;
+use bailiwick_proto::store::CaseRecord;
 use bailiwick_proto::v1;
 
 use super::figures::round_figure;
 use crate::service::desk::CaseKind;
 
 /// Keeps one case for each request: staff may act on it several times. The first answer counts.
-pub(super) fn cases_to_requests(mut cases: Vec<StoredCase>) -> Vec<CaseRow> {
+pub(super) fn cases_to_requests(mut cases: Vec<StoredCase>) -> Vec<CaseRecord> {
     // Release 0.4 has recorded each miss as an answered request. One that staff have closed has their reason.
     cases.retain(|StoredCase { row, .. }| row.found || row.remarks.is_some());
     let name_request = |StoredCase { user, id, row }: &StoredCase| {
@@ -22,7 +22,7 @@ pub(super) fn cases_to_requests(mut cases: Vec<StoredCase>) -> Vec<CaseRow> {
     cases.into_iter().map(|case| case.row).collect()
 }
 
-pub(super) fn count_cases(kind: CaseKind, cases: &[CaseRow], now_ms: i64) -> v1::CaseFigures {
+pub(super) fn count_cases(kind: CaseKind, cases: &[CaseRecord], now_ms: i64) -> v1::CaseFigures {
     let cases: Vec<_> = cases.iter().filter(|case| case.kind == kind.as_str()).collect();
     let times = cases.iter().filter_map(|case| Some(case.answered_ms? - case.received_ms));
     let mut times: Vec<_> = times.collect();
@@ -47,8 +47,8 @@ mod tests {
 
     #[test]
     fn one_overdue_request_shows_and_a_miss_is_no_erasure() {
-        let overdue = CaseRow { kind: "erasure".into(), found: true, ..CaseRow::default() };
-        let miss = CaseRow { found: false, answered_ms: Some(0), ..overdue.clone() };
+        let overdue = CaseRecord { kind: "erasure".into(), found: true, ..CaseRecord::default() };
+        let miss = CaseRecord { found: false, answered_ms: Some(0), ..overdue.clone() };
         let cases = (0..).zip([overdue, miss]).map(|(number, row)| StoredCase {
             user: UserKey::from_bytes([number; 32]),
             id: [number; 16],

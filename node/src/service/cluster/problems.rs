@@ -122,7 +122,7 @@ impl ClusterService {
         };
         let missing = view.domains.keys().filter(is_missing);
         let missing = missing.map(|domain| {
-            format!("domain {domain} does not confirm its law, so its places are STRICT here")
+            format!("domain {domain} does not confirm its policies, so its jurisdictions are STRICT here")
         });
         behind.chain(missing).map(|text| NodeProblem::warning("cut", text)).collect()
     }

@@ -11,7 +11,7 @@ use bailiwick_node_users::read::{StoredCase, read_cases, read_complaints};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::request_check::CheckedRequest as _;
 use bailiwick_proto::store::users_command::Change;
-use bailiwick_proto::store::{CaseChange, CaseRemarks, CaseRow, ComplaintRow};
+use bailiwick_proto::store::{CaseChange, CaseRecord, CaseRemarks, ComplaintRecord};
 use bailiwick_proto::{v1, validate};
 use bailiwick_raft::types::LogVersion;
 use data_encoding::HEXLOWER;
@@ -62,8 +62,8 @@ impl CaseKind {
 }
 
 pub(in crate::service) fn name_staff(staff: &VerifiedCaller) -> Option<String> {
-    let token = staff.verified.as_ref()?;
-    let key = token.server_key.as_ref().map(|key| format!("key {}", key.name));
+    let token = staff.verified_token.as_ref()?;
+    let key = token.api_key.as_ref().map(|key| format!("key {}", key.name));
     key.or_else(|| Some(token.subject.as_str().to_owned()))
 }
 
@@ -88,18 +88,18 @@ impl UserService {
         detail: &[u8],
         received: UnixMillis,
     ) -> StoredCase {
-        let law = self.context.resolve_law(home, home);
+        let law = self.context.resolve_policy(home, home);
         let today = self.context.now().0 / DAY_MS;
         let limit =
             if kind == CaseKind::Erasure { LimitKind::ErasureDays } else { LimitKind::AccessDays };
-        let row = CaseRow {
+        let row = CaseRecord {
             kind: kind.as_str().to_owned(),
             place: law.packs.first().map(|pack| name_counted_place(pack, home)).unwrap_or_default(),
             home: shorten_home(home),
             received_ms: received.0,
             due_ms: compute_deadline(received, law.policy.limits.get(limit)).0,
             found: true,
-            ..CaseRow::default()
+            ..CaseRecord::default()
         };
         let parts = [kind.as_str().as_bytes(), &today.to_be_bytes(), detail];
         StoredCase { user: user.key, id: self.users.shards.case_id(&user.key, &parts), row }
@@ -131,7 +131,7 @@ impl UserService {
     pub(super) async fn change_case(
         &self,
         case: &StoredCase,
-        row: Option<CaseRow>,
+        row: Option<CaseRecord>,
     ) -> Result<(), Failure> {
         let row_key = case.user.as_bytes().into();
         let id = case.id.into();
@@ -153,13 +153,13 @@ impl UserService {
         &self,
         case: &StoredCase,
         complaint: v1::Complaint,
-        asked_at: UnixMillis,
+        requested_at: UnixMillis,
     ) -> Result<(), Failure> {
         let shard = &self.users.locate_key(case.user).await?.shard;
         shard.group.require_log_version(LogVersion::RIGHTS)?;
-        let row = ComplaintRow { format: 0, id: case.id.into(), complaint: Some(complaint) };
+        let row = ComplaintRecord { format: 0, id: case.id.into(), complaint: Some(complaint) };
         let build = || {
-            let when = CommandTime { asked_at, proposed_at: self.context.now() };
+            let when = CommandTime { requested_at, proposed_at: self.context.now() };
             shard.builder.record_complaint(shard.group.reader(), &case.user, row.clone(), when)
         };
         self.users.propose_with_retry(shard, &build).await?;
@@ -186,7 +186,7 @@ impl UserService {
             due_at: format_ms(case.row.due_ms),
             ..Default::default()
         };
-        self.store_complaint(&case, complaint.clone(), caller.asked_at).await?;
+        self.store_complaint(&case, complaint.clone(), caller.requested_at).await?;
         if !caller.is_probe() {
             self.record_case(&case).await?;
         }
@@ -199,7 +199,7 @@ impl UserService {
         &self,
         guest: &LocalUser,
         account: &LocalUser,
-        asked_at: UnixMillis,
+        requested_at: UnixMillis,
     ) -> Result<(), Failure> {
         if guest.shard.group.require_log_version(LogVersion::MOVED_CASES).is_err() {
             return Ok(());
@@ -207,7 +207,7 @@ impl UserService {
         for case in guest.shard.group.read(|rows| read_cases(rows, Some(&guest.key))).await? {
             let Some(complaint) = self.find_complaint(&case).await? else { continue };
             let moved = StoredCase { user: account.key, ..case.clone() };
-            match self.store_complaint(&moved, complaint, asked_at).await {
+            match self.store_complaint(&moved, complaint, requested_at).await {
                 // The account has no room for another one.
                 Err(failure) if failure.kind == ErrorKind::Invalid => continue,
                 stored => stored?,
@@ -293,7 +293,7 @@ impl UserService {
         }
         if complaint.is_some() {
             let answer = v1::Complaint { answer: Some(request.answer), ..Default::default() };
-            self.store_complaint(&case, answer, staff.asked_at).await?;
+            self.store_complaint(&case, answer, staff.requested_at).await?;
         } else if case.row.kind != CaseKind::Complaint.as_str() {
             let remarks = CaseRemarks { note: Some(request.answer), ..self.open_remarks(&case) };
             case.row.remarks = self.seal_remarks(&remarks)?;

@@ -38,7 +38,7 @@ impl UserService {
             let user = LocalUser { key, shard: self.users.shards.shard_of(&key) };
             // One user who can't be read must not hide the other cases.
             if let Err(failure) = self.explain_complaints(&user, complaints).await {
-                tracing::warn!(%failure, "the desk shows a complaint without its reason");
+                tracing::warn!(%failure, "failed to read the reason of a complaint");
             }
         }
     }

@@ -17,7 +17,7 @@ impl UserService {
         self.context.require_policy_lease()?;
         let policy = &self.context.policy;
         let now = self.context.now();
-        let law = self.context.resolve_law(&home, &home);
+        let law = self.context.resolve_policy(&home, &home);
         let find_days = |kind| {
             policy
                 .find_days(&home, kind, now)

@@ -125,7 +125,7 @@ impl UserService {
     }
 
     fn check_home(&self, staff: &VerifiedCaller, home: &Jurisdiction) -> Result<(), Failure> {
-        if let Some(other) = self.users.find_other_domain(home) {
+        if let Some(other) = self.users.remote_home(home) {
             return Err(refuse_home(format!("this home is in domain {other}: ask its staff")));
         }
         if !staff.require_token()?.may_speak_for(home) {
@@ -182,7 +182,7 @@ impl UserService {
         let mut issuers = self.context.token_verifier.list_user_issuers(domain);
         issuers.retain(|issuer| {
             query.issuer.as_ref().is_none_or(|named| named == issuer)
-                && (staff.server_key.is_none() || *issuer == staff.issuer)
+                && (staff.api_key.is_none() || *issuer == staff.issuer)
         });
         issuers
     }
@@ -199,10 +199,10 @@ impl UserService {
             let user = TokenUser { issuer, subject: &query.subject, home: &query.home };
             let mut caller =
                 self.context.caller_from_token(&self.context.mint_own_token(user, "person"))?;
-            if let Some(own) = &mut caller.verified {
+            if let Some(own) = &mut caller.verified_token {
                 own.homes.clone_from(&token.homes);
             }
-            caller.asked_at = staff.asked_at;
+            caller.requested_at = staff.requested_at;
             caller.wants_receipt = false;
             Ok::<_, Failure>(caller)
         };
@@ -325,9 +325,9 @@ impl UserService {
         self.answer_case(&call.staff, case).await?;
         match read_erased_at(user.shard.group.reader(), &user.key)? {
             // The last erasure is sent again. That keeps its certificate, and meets a request that is still open.
-            Some(asked_at) if self.has_own_erasure(&call.subject, &user).await? => {
+            Some(requested_at) if self.has_own_erasure(&call.subject, &user).await? => {
                 let mut subject = call.subject.clone();
-                subject.asked_at = asked_at;
+                subject.requested_at = requested_at;
                 let receipt = self.erasures.erase_user(&subject, false, None).await?;
                 if request.open_case.is_some() {
                     self.complete_request(request).await?;

@@ -124,21 +124,24 @@ impl ErasureService {
         let user = self.users.require_stored_user(caller).await?;
         // The group would lower a later time, and the id could not be derived from the tombstone.
         let latest = self.context.now().plus_ms(limits::CLOCK_SKEW_MS_MAX);
-        let asked =
-            if caller.asked_at.0 == 0 { self.context.now() } else { caller.asked_at.min(latest) };
+        let asked = if caller.requested_at.0 == 0 {
+            self.context.now()
+        } else {
+            caller.requested_at.min(latest)
+        };
         user.shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
-        let law = self.context.resolve_law(caller.home(), &caller.location);
+        let law = self.context.resolve_policy(caller.home(), &caller.location);
         let deadline_days = law.policy.limits.get(LimitKind::ErasureDays);
         let (id, mut erase) = self.prepare_erasure(&user, asked, deadline_days).await?;
         // No directory names a user's former homes, so all domains are asked that the user's law reaches.
         let mut reached = self.users.list_reached_domains(caller.home());
         erase.is_unknown = !is_known;
         erase.due_ms = due_ms;
-        erase.delivery.name = Some(self.users.seal_caller(caller)?);
+        erase.delivery.name = Some(self.users.encrypt_user_id(caller)?);
         erase.delivery.former_homes = reached.iter().map(DomainId::to_string).collect();
         // The lowered time can seem older than the stored choice. Another node, or a later try, must then get its chance.
         let map_clock_skew = |refusal: CodedFailure| {
-            if refusal.code == FailureCode::LaterChoice && asked < caller.asked_at {
+            if refusal.code == FailureCode::LaterChoice && asked < caller.requested_at {
                 Failure::unavailable("this node's clock is behind the router's; ask again")
             } else {
                 refusal.failure
@@ -203,7 +206,7 @@ impl ErasureService {
             shard.builder.erase_user(
                 &user.key,
                 erase,
-                CommandTime { asked_at: asked, proposed_at: self.context.now() },
+                CommandTime { requested_at: asked, proposed_at: self.context.now() },
             )
         };
         let (committed, _) = self.users.propose_with_retry(shard, &build).await?;
@@ -250,7 +253,7 @@ impl ErasureService {
         };
         let profile = self.context.open_local(&profile)?;
         let place = &profile.facts.home;
-        let law = self.context.resolve_law(place, place);
+        let law = self.context.resolve_policy(place, place);
         Ok(may_train_on(&law, profile, &self.context.local_domain, None))
     }
 
@@ -292,7 +295,7 @@ impl ErasureService {
         let erasure = own.progress;
         let report = v1::Erasure {
             id: id.to_string(),
-            asked_at: time_to_rfc3339(erasure.asked_at).unwrap_or_default(),
+            asked_at: time_to_rfc3339(erasure.requested_at).unwrap_or_default(),
             erased_at: time_to_rfc3339(erasure.erased_at).unwrap_or_default(),
             done: members_done && slices.iter().all(|slice| slice.clean),
             members,

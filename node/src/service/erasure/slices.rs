@@ -36,7 +36,7 @@ impl ErasureService {
                 let report = self.report_slice(own, domain, *erased_at).await;
                 // An erasure from before the outbox has lacked the id until now.
                 if !report.done
-                    && let Ok(name) = self.users.seal_caller(caller)
+                    && let Ok(name) = self.users.encrypt_user_id(caller)
                     && let Ok(Some(OutboxOutcome::NotYours)) =
                         self.resume_erasure(user, &name, own, domain).await
                 {

@@ -76,7 +76,7 @@ const STORES: [UserDataStore; 12] = [
     },
     UserDataStore {
         kind: ErasureStore::Buffer,
-        contents: "sealed events waiting for the group; those from before the erasure are dropped",
+        contents: "encrypted events waiting for the shard; those from before the erasure are dropped",
         waits_for: "the group has yet to check older events, which takes at most 24 h",
         is_erased: |member, _| !member.waits,
         rule: ErasureRule::Deferred(|_, erasure| Some(erasure.erased_at.plus_ms(DAY_MS))),
@@ -93,7 +93,7 @@ const STORES: [UserDataStore; 12] = [
     },
     UserDataStore {
         kind: ErasureStore::LogAndSnapshots,
-        contents: "data sealed under the person's data key, and the wrapped key",
+        contents: "data encrypted with the person's data key, and the wrapped key",
         waits_for: "this member's next daily rewrite of its files",
         is_erased: |member, erasure| member.clean_index >= erasure.log_index,
         rule: ErasureRule::Deferred(|member, _| member.rewritten_by_ms.map(UnixMillis)),
@@ -128,8 +128,8 @@ const STORES: [UserDataStore; 12] = [
     },
     UserDataStore {
         kind: ErasureStore::Decisions,
-        contents: "the law of each decision; no item, no query. They are unlinked from the person, except those from before anything was stored: these keep a keyed hash",
-        waits_for: "it is kept as proof of the decisions; one under another law, as on a journey, is kept for that law's time",
+        contents: "the policy of each decision; no item, no query. They are unlinked from the person, except those from before anything was stored: these keep a keyed hash",
+        waits_for: "it is kept as proof of the decisions; one under another policy, as on a journey, is kept for that policy's retention period",
         is_erased: |_, _| false,
         rule: ErasureRule::Retained(|days| days.decisions + 1),
     },
@@ -185,7 +185,7 @@ mod tests {
 
     fn erasure() -> ErasureProgress {
         ErasureProgress {
-            asked_at: UnixMillis(1),
+            requested_at: UnixMillis(1),
             erased_at: UnixMillis(2),
             log_index: 7,
             due_at: UnixMillis(3),

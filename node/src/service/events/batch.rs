@@ -55,13 +55,13 @@ impl EventService {
 
     /// Answers a batch. `claimed` is the caller as the router sent it, which is needed to forward entries to another
     /// node. If it is `None`, all entries are handled here.
-    pub(in crate::service) async fn answer_batch(
+    pub(in crate::service) async fn handle_batch(
         &self,
         backend: &VerifiedCaller,
         claimed: Option<&edge::Caller>,
         batch: v1::RecordEventsBatchRequest,
     ) -> Result<v1::RecordEventsBatchResponse, Failure> {
-        if backend.server_key.is_none() {
+        if backend.api_key.is_none() {
             return Err(refuse_without_key());
         }
         batch.check()?;
@@ -80,7 +80,7 @@ impl EventService {
                     continue;
                 }
             };
-            let key = caller.verified.as_ref().map(|token| self.users.derive_key(token));
+            let key = caller.verified_token.as_ref().map(|token| self.users.derive_key(token));
             let shard = key.map(|key| self.users.shards.find_number(&key));
             by_shard.entry(shard).or_default().push(CheckedEntry { index, caller, key, entry });
         }

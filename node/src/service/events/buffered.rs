@@ -8,7 +8,7 @@ use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::{Decision, EventPlacement, HomeStatus, RequestFacts, decide_with};
 use bailiwick_node_cluster::replication::GroupError;
 use bailiwick_node_users::event_buffer::{BufferedBatch, DeliveryOutcome, SenderReach};
-use bailiwick_node_users::{ChoicesInForce, CommandOutcome, KnownUser};
+use bailiwick_node_users::{ChoicesInForce, CommandOutcome, UserPrivacyState};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::v1;
 use bailiwick_proto::validate::CheckedEvent;
@@ -23,8 +23,8 @@ impl PendingEvents {
             sender_reach: SenderReach::default(),
             user_key: self.key,
             received_at,
-            asked_at: self.asked_at,
-            issued_by: self.issued_by,
+            requested_at: self.requested_at,
+            issued_at_max: self.issued_at_max,
             is_from_backend: self.sender != EventSender::Browser,
             name: self.encrypted_user_id,
             request_facts: self.facts,
@@ -43,10 +43,10 @@ impl EventService {
             may_be_guest: !batch.is_from_backend,
             encrypted_user_id: batch.name,
             facts: batch.request_facts,
-            asked_at: batch.asked_at,
-            issued_by: batch.issued_by,
+            requested_at: batch.requested_at,
+            issued_at_max: batch.issued_at_max,
             is_buffered: true,
-            linked_from: None,
+            link_cutoff: None,
             timeout: self.context.time_limits.events_timeout,
         }
     }
@@ -59,15 +59,15 @@ impl EventService {
         mut pending: PendingEvents,
         facts: RequestFacts,
     ) -> Result<v1::RecordEventsResponse, Failure> {
-        let IngestContext { caller, law, .. } = ctx;
+        let IngestContext { caller, policy, .. } = ctx;
 
         // Home keeps a traveler's events too, which would otherwise have to wait at their location.
         let home_status =
-            if self.is_home(law) { HomeStatus::Reachable } else { HomeStatus::Unreachable };
-        let most = decide_with(law, &RequestFacts { home_status, ..facts }.most_permissive());
+            if self.is_home(policy) { HomeStatus::Reachable } else { HomeStatus::Unreachable };
+        let most = decide_with(policy, &RequestFacts { home_status, ..facts }.most_permissive());
         pending.events.retain(|event| {
             self.place_event(&most, event) != EventPlacement::None
-                || event.kind.is_instruction() && self.is_home(law)
+                || event.kind.is_instruction() && self.is_home(policy)
         });
         if pending.events.is_empty() {
             return Ok(build_response(&EventPlacement::None, &CommandOutcome::default(), None));
@@ -90,12 +90,12 @@ impl EventService {
         failure: Failure,
     ) -> Result<v1::RecordEventsResponse, Failure> {
         let token = caller.require_token()?;
-        let law = self.context.policy.resolve_last_known(
+        let policy = self.context.policy.resolve_last_known(
             &token.home,
             &caller.location,
             self.context.now(),
         );
-        if !self.is_home(&law) {
+        if !self.is_home(&policy) {
             return Err(failure);
         }
         let key = self.users.derive_key(token);
@@ -109,7 +109,7 @@ impl EventService {
         }
         let pending = self.prepare_events(caller, user, events)?;
         let facts = pending.facts.to_request_facts(ChoicesInForce::default());
-        if self.is_bound_abroad(&decide_with(&law, &facts.most_permissive()), &pending) {
+        if self.is_bound_abroad(&decide_with(&policy, &facts.most_permissive()), &pending) {
             return Err(failure);
         }
         self.store_in_buffer(caller, pending).await
@@ -201,13 +201,16 @@ impl EventService {
         if !self.is_within_reach(&pending.user(), &sender_reach) {
             return Ok(DeliveryOutcome::Dropped);
         }
-        let law = self.context.require_law(&pending.facts.home, &pending.facts.location);
-        let (Ok(law), Ok(())) = (law, pending.check_kinds()) else {
+        let policy = self.context.require_policy(&pending.facts.home, &pending.facts.location);
+        let (Ok(policy), Ok(())) = (policy, pending.check_kinds()) else {
             return Ok(DeliveryOutcome::Undecided);
         };
-        let decision = decide_with(&law, &facts);
+        let decision = decide_with(&policy, &facts);
         Ok(
-            match self.store_or_follow(&pending, &decision, None).await.map(|stored| stored.total())
+            match self
+                .store_or_redirect(&pending, &decision, None)
+                .await
+                .map(|stored| stored.total())
             {
                 Ok((_, 0)) => DeliveryOutcome::Dropped,
                 Ok(_) => DeliveryOutcome::Delivered,
@@ -221,9 +224,9 @@ impl EventService {
     }
 
     fn is_within_reach(&self, user: &LocalUser, reach: &SenderReach) -> bool {
-        let known = self.users.read_known(user).ok().filter(KnownUser::has_records);
-        let Some(stored) = known.as_ref().and_then(KnownUser::facts) else { return true };
-        let is_visitor = self.users.find_other_domain(&stored.home).is_some();
+        let known = self.users.read_known(user).ok().filter(UserPrivacyState::has_records);
+        let Some(stored) = known.as_ref().and_then(UserPrivacyState::facts) else { return true };
+        let is_visitor = self.users.remote_home(&stored.home).is_some();
         let is_named =
             reach.homes.is_empty() || reach.homes.iter().any(|place| stored.home.is_within(place));
         is_named && !(reach.is_for_resident && is_visitor)
@@ -231,7 +234,7 @@ impl EventService {
 
     fn current_request_facts(&self, pending: &PendingEvents) -> Result<RequestFacts, Failure> {
         let known = self.users.read_known(&pending.user())?;
-        let choices = known.judge(pending.to_datum(UnixMillis(i64::MAX))).choices;
+        let choices = known.check_access(pending.to_origin(UnixMillis(i64::MAX))).choices;
         self.add_stored_facts(pending, pending.facts.to_request_facts(choices))
     }
 }

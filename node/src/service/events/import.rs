@@ -15,8 +15,8 @@ use bailiwick_core::policy::{
 use bailiwick_core::time::DAY_MS;
 use bailiwick_node_cluster::control::ControlState;
 use bailiwick_node_users::{
-    AnswerMeaning, BEFORE_ANY_CHOICE, BuyerCensus, ChoicesInForce, Datum, DatumSource, EventKind,
-    KnownUser, StoredRequestFacts, UserAnswer, UserClaim, UserEvent,
+    AnswerMeaning, BEFORE_ANY_CHOICE, BuyerCensus, ChoicesInForce, DataOrigin, DataSource,
+    EventKind, StoredRequestFacts, UserAnswer, UserClaim, UserEvent, UserPrivacyState,
 };
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::ChangeOrigin;
@@ -28,9 +28,9 @@ use futures::StreamExt as _;
 use tokio::task::coop::consume_budget;
 use tonic::{Request, Response, Streaming};
 
-use super::former::{FormerIdentities, FormerLine, NumberedRow};
-use super::from_abroad::error_to_failure;
+use super::cross_domain::error_to_failure;
 use super::orders::OrderLines;
+use super::previous_imports::{FormerIdentities, FormerLine, NumberedRow};
 use super::retractions::is_retraction;
 use super::store::StoredEvents;
 use super::{EventSender, EventService, PendingEvents, RecordError};
@@ -64,7 +64,7 @@ enum RowOwner {
 #[derive(Default)]
 struct UserRows {
     /// The home, the age and the consent that the rows state together.
-    stated: KnownUser,
+    stated: UserPrivacyState,
     /// The events, each with its line.
     events: Vec<(u32, UserEvent)>,
     /// The lines without an event.
@@ -95,7 +95,7 @@ grpc_service!(
             let mut users = self.group_by_user(token, rows, now, &mut report).await?;
             for rows in users.values_mut() {
                 let events = rows.events.iter_mut().map(|(_, event)| event);
-                self.events.follow_renamed_lines(events.collect()).await?;
+                self.events.remap_order_item_ids(events.collect()).await?;
             }
             let events =
                 users.values().map(|rows| rows.events.iter().map(|(_, event)| event).collect());
@@ -176,7 +176,7 @@ impl ImportService {
     }
 
     fn find_domain(&self, home: &Jurisdiction) -> Option<DomainId> {
-        self.events.context.resolve_law(home, home).home.domain.clone()
+        self.events.context.resolve_policy(home, home).home.domain.clone()
     }
 
     /// Sorts the valid rows of this domain by user. A row of another domain leaves no trace but its line number.
@@ -299,7 +299,7 @@ impl ImportService {
         let is_abroad = |facts: &StoredRequestFacts| {
             self.find_domain(&facts.home).as_ref() != Some(self.events.context.domain())
         };
-        let known = users.cached_known_user(user)?;
+        let known = users.cached_privacy_state(user)?;
         let lives_here = !known.has_left() && !known.facts().is_some_and(is_abroad);
         if !lives_here {
             return Ok(None);
@@ -312,14 +312,15 @@ impl ImportService {
         let refusals = select_refusals(choices);
         let mut known = known.merge(UserClaim::Import(stated, ConsentChange::default()))?;
         // An erasure stops a permission from before it, and no refusal.
-        for (is_stated, choices, asked_at) in [
+        for (is_stated, choices, requested_at) in [
             (rows.stated.has_permission(), choices, BEFORE_ANY_CHOICE),
             (has_refusal, refusals, self.events.context.now()),
         ] {
             if !is_stated {
                 continue;
             }
-            let merged = users.merge_choices(user, UserClaim::Import(stated, choices), asked_at);
+            let merged =
+                users.merge_choices(user, UserClaim::Import(stated, choices), requested_at);
             known = match merged.await {
                 // A tombstone is later than any row's consent.
                 Err(failure) if failure.kind == ErrorKind::Stale => users
@@ -329,7 +330,7 @@ impl ImportService {
             };
         }
 
-        let in_force = known.judge(Datum::from_request(None)).choices;
+        let in_force = known.check_access(DataOrigin::from_request(None)).choices;
         if refuses && in_force.consent.meaning() == AnswerMeaning::Permits {
             report.conflicts = u32::try_from(rows.events.len()).unwrap_or(u32::MAX);
         }
@@ -339,13 +340,14 @@ impl ImportService {
         // Without a linked event, nothing else would store a child's age. An erased user's stays forgotten.
         let has_facts =
             stated.age_band != AgeBand::Unknown || stated.gpc == GlobalPrivacyControl::Sent;
-        if has_facts && !rows.choice_lines.is_empty() && !known.is_gone() {
+        if has_facts && !rows.choice_lines.is_empty() && !known.is_moved_or_erased() {
             users.note_facts(user, stated, self.events.context.now(), true).await?;
         }
 
         let consent = if rows.has_former_refusal && !refuses { Consent::Refused } else { consent };
-        let line = Datum { at: self.events.context.now(), source: DatumSource::Import(consent) };
-        let mut of_lines = known.judge(line).choices;
+        let line =
+            DataOrigin { at: self.events.context.now(), source: DataSource::Import(consent) };
+        let mut of_lines = known.check_access(line).choices;
         // A refusal that is not stored holds for its own lines.
         of_lines.sensitive = refusals.sensitive.unwrap_or(of_lines.sensitive);
         of_lines.toggle = refusals.toggle.unwrap_or(of_lines.toggle);
@@ -389,10 +391,10 @@ impl ImportService {
             leave_out_all(reason, lines, &mut report);
             return Ok((report, StoredEvents::default()));
         }
-        let law = context.require_law(&facts.home, &facts.location)?;
-        let request_facts =
-            facts.to_request_facts(rows.stated.judge(Datum::from_request(None)).choices);
-        let decision = decide_with(&law, &request_facts);
+        let policy = context.require_policy(&facts.home, &facts.location)?;
+        let request_facts = facts
+            .to_request_facts(rows.stated.check_access(DataOrigin::from_request(None)).choices);
+        let decision = decide_with(&policy, &request_facts);
         let logged = DecisionSubject {
             operation: "import",
             user: None,
@@ -406,12 +408,12 @@ impl ImportService {
             events,
             facts,
             encrypted_user_id: None,
-            asked_at: clock_monitor.now()?,
+            requested_at: clock_monitor.now()?,
             sender: EventSender::Import,
             may_be_guest: false,
-            issued_by: None,
+            issued_at_max: None,
             is_buffered: false,
-            linked_from: Some(UnixMillis(i64::MAX)),
+            link_cutoff: Some(UnixMillis(i64::MAX)),
             timeout: COMMAND_TIMEOUT,
         };
         let stored = self.events.store_unowned_order(&pending, &decision, &orders).await;
@@ -448,9 +450,9 @@ impl ImportService {
         if rows.events.is_empty() && report.choices > 0 {
             return Ok((report, StoredEvents::default()));
         }
-        let law = context.require_law(&facts.home, &facts.location)?;
+        let policy = context.require_policy(&facts.home, &facts.location)?;
         let request_facts = facts.to_request_facts(choices);
-        let decision = decide_with(&law, &request_facts);
+        let decision = decide_with(&policy, &request_facts);
         // Rows that are only counted leave no trace of their user.
         let is_linked = matches!(decision.linked_placement, EventPlacement::Linked(_));
         let logged = DecisionSubject {
@@ -466,7 +468,7 @@ impl ImportService {
             let lines = undos.map(|(line, _)| line).collect();
             leave_out_all("an undo needs `cluster finalize-upgrade` first", lines, &mut report);
         }
-        let days = i64::from(law.policy.limits.get(LimitKind::EventsDays));
+        let days = i64::from(policy.policy.limits.get(LimitKind::EventsDays));
         let needs_name = rows.events.iter().any(|(_, event)| is_retraction(event.kind));
         let name =
             needs_name.then(|| users.seal_subject(token, &subject, &facts.home)).transpose()?;
@@ -477,15 +479,15 @@ impl ImportService {
             events,
             facts,
             encrypted_user_id: name,
-            asked_at: if rows.lacks_times { BEFORE_ANY_CHOICE } else { now },
+            requested_at: if rows.lacks_times { BEFORE_ANY_CHOICE } else { now },
             sender: EventSender::Import,
             may_be_guest: false,
-            issued_by: None,
+            issued_at_max: None,
             is_buffered: false,
-            linked_from: Some(now.plus_ms(-days * DAY_MS)),
+            link_cutoff: Some(now.plus_ms(-days * DAY_MS)),
             timeout: COMMAND_TIMEOUT,
         };
-        self.events.follow_renamed_targets(&mut pending)?;
+        self.events.remap_undo_item_ids(&mut pending)?;
         let marks =
             self.events.inherit_former_states(&mut pending, &rows.former, &mut orders).await?;
         let mut stored = self.store_rows(&pending, &decision, lines, &orders, &mut report).await?;
@@ -503,7 +505,7 @@ impl ImportService {
         report: &mut ImportEventsResponse,
     ) -> Result<StoredEvents, Failure> {
         pending.check_kinds()?;
-        match self.events.store_or_follow(pending, decision, Some(orders)).await {
+        match self.events.store_or_redirect(pending, decision, Some(orders)).await {
             Ok(stored) => {
                 report_outcome(&stored, decision, &lines, report);
                 Ok(stored)
@@ -546,7 +548,7 @@ fn report_outcome(
     report.leave_out(FORGOTTEN, total.erased, lines_if_all(total.erased));
     let barred = sent.saturating_sub(total.accepted + total.duplicates + total.erased);
     let codes: Vec<_> = decision.reasons.iter().map(|code| code.to_string()).collect();
-    let reason = format!("the law allows no storage ({})", codes.join(", "));
+    let reason = format!("the policy allows no storage ({})", codes.join(", "));
     report.leave_out(&reason, barred, lines_if_all(barred));
 }
 

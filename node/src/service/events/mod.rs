@@ -8,12 +8,12 @@
 
 mod batch;
 mod buffered;
+mod cross_domain;
 mod feedback;
-mod former;
-mod from_abroad;
 mod import;
-mod late;
+mod late_events;
 mod orders;
+mod previous_imports;
 mod renamed_items;
 mod retractions;
 mod revenue;
@@ -30,7 +30,7 @@ use bailiwick_base::injected_bug;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, Jurisdiction, UnixMillis};
 use bailiwick_core::policy::{
-    ApplicableLaw, Decision, EventPlacement, HomeStatus, PersonalizationToggle, RequestFacts,
+    ApplicablePolicy, Decision, EventPlacement, HomeStatus, PersonalizationToggle, RequestFacts,
     decide_with,
 };
 use bailiwick_node_cluster::replication::ClockMonitor;
@@ -38,8 +38,8 @@ use bailiwick_node_ranking::catalog::ItemCatalog;
 use bailiwick_node_users::crypto::UserKey;
 use bailiwick_node_users::event_buffer::EventBuffer;
 use bailiwick_node_users::{
-    CommandOutcome, Datum, DatumFate, DatumSource, EventKind, StoredRequestFacts, UserClaim,
-    UserEvent, is_younger,
+    CommandOutcome, DataDisposition, DataOrigin, DataSource, EventKind, StoredRequestFacts,
+    UserClaim, UserEvent, is_younger,
 };
 use bailiwick_proto::caller::read_caller;
 use bailiwick_proto::failure::Failure;
@@ -65,7 +65,7 @@ use super::user::context::{ContextUse, UserContext};
 use super::{CatalogService, RevisionTracker, ServiceContext, UserAccess, UserShard};
 use crate::shards::ForwardOutcome;
 
-/// How long an app should wait before it retries events that failed because the user's home was slow to answer.
+/// The delay before an app should retry events that failed because the user's home domain was slow to answer.
 const HOME_RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// The party that sent events.
@@ -79,11 +79,11 @@ enum EventSender {
     Import,
 }
 
-/// The sender of a request with events, and the law that applies to them.
+/// The sender of a request with events, and the policy that applies to them.
 #[derive(Clone, Copy)]
 struct IngestContext<'a> {
     caller: &'a VerifiedCaller,
-    law: &'a ApplicableLaw,
+    policy: &'a ApplicablePolicy,
     /// The consent receipt that the app sent.
     receipt: Option<&'a str>,
 }
@@ -95,19 +95,20 @@ struct PendingEvents {
     shard: UserShard,
     events: Vec<UserEvent>,
     sender: EventSender,
-    /// True for a guest's token. Also true for a browser's buffered events, because the buffer doesn't keep the token.
+    /// Whether the sender may be a guest. Always true for buffered browser events, because the buffer doesn't keep the
+    /// token.
     may_be_guest: bool,
     /// The user's encrypted id, if retractions must be sent on to other domains.
     encrypted_user_id: Option<Sealed>,
     facts: StoredRequestFacts,
     /// The time when the router received the events.
-    asked_at: UnixMillis,
+    requested_at: UnixMillis,
     /// The latest time at which the sender's token can have been issued, if that is known.
-    issued_by: Option<UnixMillis>,
+    issued_at_max: Option<UnixMillis>,
     /// Whether the events come from the buffer, and not directly from a request.
     is_buffered: bool,
     /// The time before which an event is too old to be linked. Only an import has one.
-    linked_from: Option<UnixMillis>,
+    link_cutoff: Option<UnixMillis>,
     /// The timeout for each Raft proposal.
     timeout: Duration,
 }
@@ -117,11 +118,11 @@ impl PendingEvents {
         LocalUser { key: self.key, shard: self.shard.clone() }
     }
 
-    /// Returns the time and origin of an event that happened at `at`. `KnownUser::judge` compares
+    /// Returns the time and origin of an event that happened at `at`. `UserPrivacyState::check_access` compares
     /// them with the user's privacy choices and erasures.
-    fn to_datum(&self, at: UnixMillis) -> Datum {
-        let Self { asked_at, issued_by, is_buffered, .. } = *self;
-        Datum { at, source: DatumSource::Request { asked_at, issued_by, is_buffered } }
+    fn to_origin(&self, at: UnixMillis) -> DataOrigin {
+        let Self { requested_at, issued_at_max, is_buffered, .. } = *self;
+        DataOrigin { at, source: DataSource::Request { requested_at, issued_at_max, is_buffered } }
     }
 
     /// Returns whether the shard's log version is new enough to deduplicate the lines of an order.
@@ -143,7 +144,7 @@ impl PendingEvents {
     }
 }
 
-/// Where a user's events are written first.
+/// The first destination of a user's events.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum WritePath {
     /// The user's Raft group.
@@ -180,7 +181,7 @@ pub struct EventService {
     pub(crate) buffer: Arc<EventBuffer>,
     pub(crate) unsent_counts: super::UnsentCounts,
     /// The traffic splits of A/B tests and the exposure counts that rankings use.
-    pub(crate) steering: super::report::Steering,
+    pub(crate) traffic_allocation: super::report::TrafficAllocation,
     pub(crate) offload: BlockingExecutor,
     /// The clock for the timestamps of events and buffered batches.
     pub(crate) clock_monitor: ClockMonitor,
@@ -191,7 +192,7 @@ pub struct EventService {
 }
 
 grpc_service!(
-    /// Answers `/v1/events`.
+    /// Handles `/v1/events`.
     impl Events for EventService {
         async fn record(
             &self,
@@ -215,7 +216,7 @@ grpc_service!(
                     self.record_for(&caller, request, WritePath::Buffer).await?
                 }
             };
-            Ok(self.users.attach_hint(&caller, &connection, response))
+            Ok(self.users.attach_routing_hint(&caller, &connection, response))
         }
 
         async fn record_batch(
@@ -224,7 +225,7 @@ grpc_service!(
         ) -> RpcResult<v1::RecordEventsBatchResponse> {
             let claimed_caller = read_caller(request.metadata())?;
             let (backend, batch) = self.context.accept(request)?;
-            Ok(Response::new(self.answer_batch(&backend, Some(&claimed_caller), batch).await?))
+            Ok(Response::new(self.handle_batch(&backend, Some(&claimed_caller), batch).await?))
         }
 
         async fn record_feedback(
@@ -245,7 +246,8 @@ impl EventService {
         request: v1::RecordEventsRequest,
         path: WritePath,
     ) -> Result<v1::RecordEventsResponse, Failure> {
-        if caller.verified.is_none() {
+        // Rare paths are boxed here and below, to keep the future of the common path small.
+        if caller.is_anonymous() {
             return Box::pin(self.record_guest_events(caller, request)).await;
         }
 
@@ -254,7 +256,8 @@ impl EventService {
         let validation_errors = std::mem::take(&mut batch.errors);
         let mut response = match self.record_events(caller, batch, path).await {
             Ok(response) => response,
-            // The replica that didn't answer may have stored the events.
+            // Report the outcome as uncertain, because the replica that we forwarded to may have
+            // stored the events.
             Err(failure) if path == WritePath::Buffer => {
                 return Err(Failure { kind: ErrorKind::Uncertain, ..failure });
             }
@@ -265,8 +268,9 @@ impl EventService {
         // Counting is best effort, because the events are already safe and a retry would only find duplicates. It is
         // skipped if waiting for the group has used up the request's time.
         let limits = &self.context.time_limits;
-        let is_late = response.revision.is_none() && started_at.elapsed() >= limits.events_timeout;
-        if response.accepted > 0 && !is_late {
+        let deadline_passed =
+            response.revision.is_none() && started_at.elapsed() >= limits.events_timeout;
+        if response.accepted > 0 && !deadline_passed {
             let counting = self.count_reactions(caller, &request.events, &response.errors);
             match timeout(limits.read_timeout, counting).await {
                 Ok(Ok(_)) => {}
@@ -293,8 +297,8 @@ impl EventService {
         if let Err(failure) = self.context.require_policy_lease() {
             return Box::pin(self.buffer_undecided(caller, batch.events, failure)).await;
         }
-        let law = self.resolve_events_law(&token.home, &caller.location, &batch.events)?;
-        self.users.require_known_domain(caller, &law)?;
+        let policy = self.resolve_events_policy(&token.home, &caller.location, &batch.events)?;
+        self.users.require_known_domain(caller, &policy)?;
 
         let local_user = match self.users.locate_user(caller).await {
             Ok(user) => user,
@@ -309,48 +313,49 @@ impl EventService {
             pending.timeout = self.context.time_limits.write_timeout;
         }
 
-        let ctx = IngestContext { caller, law: &law, receipt: batch.receipt.as_deref() };
+        let ctx = IngestContext { caller, policy: &policy, receipt: batch.receipt.as_deref() };
         let user = self.load_user(ctx, &local_user).await?;
         let mut facts = user.request_facts(caller, self.context.anonymous_service);
         let is_home_unreachable = user.home_status == HomeStatus::Unreachable;
         let must_buffer = matches!(path, WritePath::Buffer | WritePath::BehindBuffered);
-        if (must_buffer || is_home_unreachable) && self.is_home(&law) {
+        if (must_buffer || is_home_unreachable) && self.is_home(&policy) {
             return self.buffer_events(ctx, pending, facts).await;
         }
 
-        self.follow_renamed_targets(&mut pending)?;
-        // Only the shop's events are matched against stored orders. If the shard with the orders is down, the events
-        // keep their item ids.
+        self.remap_undo_item_ids(&mut pending)?;
+        // Remap item ids from stored orders, but only for the shop's own events. Errors are
+        // ignored: if the shard with the orders is down, the events keep their ids.
         if pending.sender != EventSender::Browser {
-            let _ = self.follow_renamed_lines(pending.events.iter_mut().collect()).await;
+            let _ = self.remap_order_item_ids(pending.events.iter_mut().collect()).await;
         }
 
         facts = self.add_stored_facts(&pending, facts)?;
-        if is_home_unreachable && self.could_link(&law, facts, &pending) {
+        if is_home_unreachable && self.could_link(&policy, facts, &pending) {
             self.context.degraded_answers.count_answer(Degradation::EventsWithoutHome);
-            // Apps don't retry after a success, so deciding without the consent would unlink the events for good.
-            if user.is_home_late {
+            // Fail with a retryable error. If we succeeded without the consent, the events would be
+            // stored unlinked, and the app would never send them again.
+            if user.home_timed_out {
                 let message = "the user's home domain did not return their consent in time; nothing was stored, so send the events again";
                 return Err(Failure::unavailable(message).with_retry_after(HOME_RETRY_DELAY));
             }
         }
 
-        let mut decision = decide_with(&law, &facts);
+        let mut decision = decide_with(&policy, &facts);
         let all_linked = pending.events.iter().all(|event| self.is_linked(&decision, event));
         // This replica may not know yet that the user has just consented, so ask the leader before dropping anything.
         let is_caught_up = path == WritePath::Batch && pending.shard.group.replica().is_some();
         if !all_linked
             && !is_caught_up
-            && self.is_home(&law)
+            && self.is_home(&policy)
             && let Some(latest) = self.refreshed_facts(ctx, &pending).await
         {
             facts = self.add_stored_facts(&pending, latest)?;
-            decision = decide_with(&law, &facts);
+            decision = decide_with(&policy, &facts);
         }
 
         let subject = DecisionSubject {
             operation: "events",
-            user: user.at_home.as_ref(),
+            user: user.home_record.as_ref(),
             home: caller.home(),
             location: &caller.location,
         };
@@ -363,19 +368,19 @@ impl EventService {
         }
     }
 
-    /// Resolves the law for a request's events. The user's home stores instructions, such as blocked items, even if
-    /// the location counts as STRICT. So a request that has nothing else only needs a valid policy for the home.
-    fn resolve_events_law(
+    /// Resolves the policy for these events. Instructions, such as blocking an item, are always stored at home, so a
+    /// request with only instructions needs no valid policy for the location.
+    fn resolve_events_policy(
         &self,
         home: &Jurisdiction,
         location: &Jurisdiction,
         events: &[CheckedEvent],
-    ) -> Result<Arc<ApplicableLaw>, Failure> {
-        match self.context.require_law(home, location) {
-            Ok(law) => Ok(law),
+    ) -> Result<Arc<ApplicablePolicy>, Failure> {
+        match self.context.require_policy(home, location) {
+            Ok(policy) => Ok(policy),
             Err(_) if events.iter().all(|event| event.kind.is_instruction()) => {
-                self.context.require_law(home, home)?;
-                let last_known = self.context.resolve_law(home, location);
+                self.context.require_policy(home, home)?;
+                let last_known = self.context.resolve_policy(home, location);
                 Ok(self.context.policy.apply_leases(&last_known, home, location))
             }
             Err(failure) => Err(failure),
@@ -389,18 +394,18 @@ impl EventService {
     /// Returns whether any of the events would be linked to the user under the most permissive privacy choices.
     fn could_link(
         &self,
-        law: &ApplicableLaw,
+        policy: &ApplicablePolicy,
         facts: RequestFacts,
         pending: &PendingEvents,
     ) -> bool {
         let facts = RequestFacts { home_status: HomeStatus::Reachable, ..facts };
-        let decision = decide_with(law, &facts.most_permissive());
+        let decision = decide_with(policy, &facts.most_permissive());
 
-        // Blocks can't be lost this way, because the outbox delivers them to the home later.
+        // Ignore blocks and unblocks, because the outbox retries them until the home domain has them.
         pending
             .events
             .iter()
-            .filter(|event| !matches!(event.meant_kind(), EventKind::Block | EventKind::Unblock))
+            .filter(|event| !matches!(event.target_kind(), EventKind::Block | EventKind::Unblock))
             .any(|event| self.is_linked(&decision, event))
     }
 
@@ -413,10 +418,10 @@ impl EventService {
         let now = self.clock_monitor.now()?;
 
         let needs_user_id = events.iter().any(|event| retractions::is_retraction(event.kind))
-            && self.users.find_other_domain(caller.home()).is_none();
+            && self.users.remote_home(caller.home()).is_none();
         let encrypted_user_id =
-            if needs_user_id { Some(self.users.seal_caller(caller)?) } else { None };
-        let sender = if caller.server_key.is_some() || injected_bug!(BrowserIsShop) {
+            if needs_user_id { Some(self.users.encrypt_user_id(caller)?) } else { None };
+        let sender = if caller.api_key.is_some() || injected_bug!(BrowserIsShop) {
             EventSender::Backend
         } else {
             EventSender::Browser
@@ -430,10 +435,10 @@ impl EventService {
             may_be_guest: caller.is_guest(),
             encrypted_user_id,
             facts: caller.facts(self.context.anonymous_service),
-            asked_at: caller.asked_at,
-            issued_by: caller.issued_by(),
+            requested_at: caller.requested_at,
+            issued_at_max: caller.issued_at_max(),
             is_buffered: false,
-            linked_from: None,
+            link_cutoff: None,
             timeout: self.context.time_limits.events_timeout,
         })
     }
@@ -445,8 +450,8 @@ impl EventService {
         pending: &PendingEvents,
         mut facts: RequestFacts,
     ) -> Result<RequestFacts, Failure> {
-        let known = self.users.cached_known_user(&pending.user())?;
-        let merged = known.merge(UserClaim::Token(&pending.facts))?;
+        let state = self.users.cached_privacy_state(&pending.user())?;
+        let merged = state.merge(UserClaim::Token(&pending.facts))?;
         let effective = merged.facts().unwrap_or(&pending.facts);
 
         facts.gpc = effective.gpc;
@@ -455,9 +460,11 @@ impl EventService {
             facts.age_assurance = effective.age_assurance;
         }
 
-        // A token from before an erasure turns personalization off. In other domains the consent receipt does that.
-        if self.users.find_other_domain(&pending.facts.home).is_none()
-            && known.judge(Datum::from_request(pending.issued_by)).fate == DatumFate::Ownerless
+        // Turn personalization off if the token predates an erasure. Only the home domain checks
+        // this; other domains learn it from the consent receipt.
+        if self.users.remote_home(&pending.facts.home).is_none()
+            && state.check_access(DataOrigin::from_request(pending.issued_at_max)).disposition
+                == DataDisposition::AggregateOnly
         {
             facts.toggle = PersonalizationToggle::Off;
         }
@@ -470,7 +477,7 @@ impl EventService {
         user: &LocalUser,
     ) -> Result<UserContext, Failure> {
         let usage = ContextUse::Events(user);
-        self.users.load_user_context(ctx.caller, usage, ctx.receipt, ctx.law).await
+        self.users.load_user_context(ctx.caller, usage, ctx.receipt, ctx.policy).await
     }
 
     /// Reads the user's privacy choices again after catching up with the leader. Returns `None` if that fails.
@@ -494,8 +501,8 @@ impl EventService {
         new_event(event, now)
     }
 
-    fn is_home(&self, law: &ApplicableLaw) -> bool {
-        law.home.domain.as_ref() == Some(self.context.domain())
+    fn is_home(&self, policy: &ApplicablePolicy) -> bool {
+        policy.home.domain.as_ref() == Some(self.context.domain())
     }
 
     async fn store_events(
@@ -509,11 +516,11 @@ impl EventService {
         match &placement {
             EventPlacement::None | EventPlacement::Aggregate => {}
             EventPlacement::Linked(domain) if domain == self.context.domain() => {
-                if !self.is_home(ctx.law) {
+                if !self.is_home(ctx.policy) {
                     is_guest_slice = self.notify_home(ctx).await?.is_merged_guest;
                 }
                 if injected_bug!(TellAbroad) {
-                    self.catalog_service.tell_abroad(&pending.key).await?;
+                    self.catalog_service.leak_user_key(&pending.key).await?;
                 }
             }
             EventPlacement::Linked(domain) if !self.context.policy.has_domain(domain) => {
@@ -527,11 +534,11 @@ impl EventService {
             }
         }
 
-        let mut stored = self.store_or_follow(pending, decision, None).await?;
+        let mut stored = self.store_or_redirect(pending, decision, None).await?;
         if is_guest_slice
             && let Err(failure) = Box::pin(self.users.mark_guest_slice(&pending.user())).await
         {
-            // The guest's next event tries again.
+            // Only log the failure, because the guest's next event retries this step.
             tracing::debug!(%failure, "failed to mark visitor slice of merged guest");
         }
         self.send_instructions_home(ctx.caller, pending, decision, &mut stored).await;
@@ -559,8 +566,8 @@ impl EventService {
     /// Tells the user's home about a visitor's slice before the slice is created, so that an export or erasure at home
     /// always covers it.
     async fn notify_home(&self, ctx: IngestContext<'_>) -> Result<SliceNoticeAnswer, Failure> {
-        let IngestContext { caller, law, .. } = ctx;
-        let home = law.home.domain.as_ref().ok_or_else(home_not_notified)?;
+        let IngestContext { caller, policy, .. } = ctx;
+        let home = policy.home.domain.as_ref().ok_or_else(home_not_notified)?;
         let token = caller.token.as_deref().ok_or_else(home_not_notified)?;
 
         let client = self.users.remote_domains.for_caller(caller);
@@ -591,14 +598,15 @@ fn new_event(event: CheckedEvent, now: UnixMillis) -> UserEvent {
 
 fn build_response(
     placement: &EventPlacement,
-    applied: &CommandOutcome,
+    outcome: &CommandOutcome,
     revision: Option<String>,
 ) -> v1::RecordEventsResponse {
     v1::RecordEventsResponse {
-        accepted: applied.accepted,
-        duplicates: applied.duplicates,
-        past: applied.erased,
-        undone: applied.undone,
+        accepted: outcome.accepted,
+        duplicates: outcome.duplicates,
+        // `past` counts the events that predate an erasure or a reset.
+        past: outcome.erased,
+        undone: outcome.undone,
         stored: placement.to_string(),
         revision,
         errors: Vec::new(),

@@ -22,7 +22,7 @@ use bailiwick_proto::store::{JointBuyers, LineOutcome, LineState, MarkedLine, Or
 use bailiwick_raft::types::LogVersion;
 use tokio::time::timeout;
 
-use super::from_abroad::error_to_failure;
+use super::cross_domain::error_to_failure;
 use super::store::StoredEvents;
 use super::{EventSender, EventService, PendingEvents, RecordError};
 
@@ -57,7 +57,7 @@ impl<'a> LineCounter<'a> {
         let mut names = Vec::new();
         for event in events {
             if let Some(order) = &event.order
-                && event.meant_kind() == EventKind::Purchase
+                && event.target_kind() == EventKind::Purchase
                 && ids.insert(&event.id)
             {
                 let order = trim_number(order.as_str());

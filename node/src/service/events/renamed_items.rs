@@ -10,7 +10,7 @@ use super::{EventService, PendingEvents};
 
 impl EventService {
     /// Gives each line of one user's orders the id under which the shop has reported it before.
-    pub(super) async fn follow_renamed_lines(
+    pub(super) async fn remap_order_item_ids(
         &self,
         events: Vec<&mut UserEvent>,
     ) -> Result<(), Failure> {
@@ -46,10 +46,7 @@ impl EventService {
     }
 
     /// Gives each undo and unblock the id under which the user has its item.
-    pub(super) fn follow_renamed_targets(
-        &self,
-        pending: &mut PendingEvents,
-    ) -> Result<(), Failure> {
+    pub(super) fn remap_undo_item_ids(&self, pending: &mut PendingEvents) -> Result<(), Failure> {
         if pending.events.iter().any(|event| is_retraction(event.kind))
             && !self.catalog.view().former_ids().is_empty()
         {
@@ -64,7 +61,7 @@ impl EventService {
         let catalog = self.catalog.view();
         for event in events.iter_mut().filter(|event| is_retraction(event.kind)) {
             let mut ids = catalog.former_ids().list_all_ids(&event.item).into_iter();
-            let stored = if event.meant_kind().is_instruction() {
+            let stored = if event.target_kind().is_instruction() {
                 ids.find(|id| record.blocked_items.iter().any(|block| block.item == *id))
             } else {
                 ids.find(|id| record.profile.list_items().any(|item| item == id))

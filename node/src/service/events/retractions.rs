@@ -3,10 +3,10 @@
 use bailiwick_node_users::{CommandOutcome, CommandTime, EventKind, UserEvent, UserRecord};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::Retractions;
-use bailiwick_proto::store::{ChangeOrigin, EventRow};
+use bailiwick_proto::store::{ChangeOrigin, EventRecord};
 use prost::Message as _;
 
-use super::from_abroad::error_to_failure;
+use super::cross_domain::error_to_failure;
 use super::orders::hash_lines;
 use super::{EventService, PendingEvents, RecordError};
 use crate::join::join_all;
@@ -40,12 +40,12 @@ impl EventService {
     ) -> Result<(), RecordError> {
         let events = list_retractions(&pending.events);
         let user = pending.user();
-        let asked_at = pending.asked_at;
+        let requested_at = pending.requested_at;
         let guests = self.users.list_other_ids(&user).await.map_err(|_| RecordError::NoQuorum)?;
         let own = pending.encrypted_user_id.clone().map(|name| NoticeSource {
             user: &user,
             name,
-            asked_at,
+            requested_at,
         });
         let mut sources: Vec<_> = own.into_iter().collect();
         for guest in &guests {
@@ -57,7 +57,7 @@ impl EventService {
             outcome.unmatched -= matched;
             outcome.undone += matched;
             outcome.refunds.extend(applied.refunds);
-            sources.extend(self.users.find_stored_source(guest, asked_at).await?);
+            sources.extend(self.users.find_stored_source(guest, requested_at).await?);
         }
         for sources in sources.chunks(CONCURRENT_GUESTS) {
             let calls: Vec<_> =
@@ -86,7 +86,8 @@ impl EventService {
         if own.is_empty() {
             return Ok(CommandOutcome::default());
         }
-        let when = CommandTime { asked_at: pending.asked_at, proposed_at: self.context.now() };
+        let when =
+            CommandTime { requested_at: pending.requested_at, proposed_at: self.context.now() };
         let build = |_| shard.builder.record_instructions(shard.group.reader(), key, &own, when);
         let (applied, _) = self
             .propose_events_with_retry(shard, pending.timeout, build, CommandOutcome::decode)
@@ -103,7 +104,7 @@ impl EventService {
     ) -> Result<(), Failure> {
         let mut pending = self.begin_batch(caller, user.with_origin(ChangeOrigin::Outbox));
         for bytes in &retractions.events {
-            let event = EventRow::decode(bytes.as_slice())
+            let event = EventRecord::decode(bytes.as_slice())
                 .ok()
                 .and_then(|row| UserEvent::from_record(&row).ok());
             let event = event.filter(|event| is_retraction(event.kind));

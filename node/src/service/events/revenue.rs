@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use bailiwick_core::limits;
 use bailiwick_node_users::{decode_anonymous_outcome, retry_time};
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::store::{EventRow, RevenueChange};
+use bailiwick_proto::store::{EventRecord, RevenueChange};
 use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
 
-use super::from_abroad::error_to_failure;
+use super::cross_domain::error_to_failure;
 use super::tallies::exclude_from_steering;
 use super::{EventService, PendingEvents};
 
@@ -18,8 +18,8 @@ impl EventService {
     pub(super) async fn book_revenue(
         &self,
         pending: &PendingEvents,
-        purchases: &[EventRow],
-        refunds: &[EventRow],
+        purchases: &[EventRecord],
+        refunds: &[EventRecord],
     ) -> Result<(), Failure> {
         let user = pending.key.as_bytes();
         let mut by_group = BTreeMap::<_, Vec<_>>::new();

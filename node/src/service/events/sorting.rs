@@ -2,7 +2,7 @@
 
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::{Decision, EventPlacement, Signal};
-use bailiwick_node_users::{DatumFate, EventKind, UserEvent};
+use bailiwick_node_users::{DataDisposition, EventKind, UserEvent};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{LineState, MarkedLine};
 
@@ -50,8 +50,11 @@ impl EventService {
         let hashes = hash_lines(if supports_order_dedup { &pending.events } else { &[] });
         for mut event in pending.events.iter().cloned() {
             event.order_line = event.order_line.or(hashes.get(&event.id).copied());
-            let fate = known.as_ref().map(|known| known.judge(pending.to_datum(event.at)).fate);
-            let line = lines.get(&event.id).filter(|_| fate != Some(DatumFate::Forgotten));
+            let disposition = known
+                .as_ref()
+                .map(|known| known.check_access(pending.to_origin(event.at)).disposition);
+            let line =
+                lines.get(&event.id).filter(|_| disposition != Some(DataDisposition::Forgotten));
             let marked = line.map_or(LineState::New, MarkedLine::state);
             let before = if marked == LineState::Claimed { LineState::New } else { marked };
             let is_claimed = marked == LineState::Claimed && event.undo.is_none();
@@ -71,7 +74,7 @@ impl EventService {
                     )
                 });
             }
-            let (list, state) = match self.place_by_age(decision, &event, pending.linked_from) {
+            let (list, state) = match self.place_by_age(decision, &event, pending.link_cutoff) {
                 EventPlacement::Linked(domain) if domain == *self.context.domain() => {
                     let is_late =
                         is_claimed || before == LineState::Counted && event.undo.is_none();
@@ -111,14 +114,14 @@ impl EventService {
         Ok(sorted)
     }
 
-    /// An event from before `linked_from` is never linked. Instructions don't expire.
+    /// An event from before `link_cutoff` is never linked. Instructions don't expire.
     pub(super) fn place_by_age(
         &self,
         decision: &Decision,
         event: &UserEvent,
-        linked_from: Option<UnixMillis>,
+        link_cutoff: Option<UnixMillis>,
     ) -> EventPlacement {
-        if Some(event.at) >= linked_from || event.kind.is_instruction() {
+        if Some(event.at) >= link_cutoff || event.kind.is_instruction() {
             self.place_event(decision, event)
         } else if decision.trace.storable_signals.contains(Signal::Context) {
             EventPlacement::Aggregate

@@ -77,7 +77,7 @@ impl EventService {
         decision: &Decision,
         event: &UserEvent,
     ) -> EventPlacement {
-        self.place_item(decision, &event.item, event.meant_kind())
+        self.place_item(decision, &event.item, event.target_kind())
     }
 
     /// Returns the place of an event of this kind, or of the entry that it makes in a profile.
@@ -165,7 +165,8 @@ impl EventService {
         if !has_links && decision.home_domain.as_ref() == Some(here) {
             let user = pending.user();
             let is_stored = stored.linked.0.accepted > 0;
-            let noted = self.users.note_facts(&user, &pending.facts, pending.asked_at, is_stored);
+            let noted =
+                self.users.note_facts(&user, &pending.facts, pending.requested_at, is_stored);
             finish_in_time(pending, noted).await?;
         }
         let is_counted = counting == CountingPolicy::Counted;
@@ -197,7 +198,7 @@ impl EventService {
         Ok(stored)
     }
 
-    /// Counts an imported order without a customer. `pending.linked_from` must keep its events from being linked.
+    /// Counts an imported order without a customer. `pending.link_cutoff` must keep its events from being linked.
     pub(super) async fn store_unowned_order(
         &self,
         pending: &PendingEvents,
@@ -248,7 +249,8 @@ impl EventService {
     ) -> Result<(CommandOutcome, u64), RecordError> {
         let shard = &pending.shard;
         let build = |_| {
-            let when = CommandTime { asked_at: pending.asked_at, proposed_at: self.context.now() };
+            let when =
+                CommandTime { requested_at: pending.requested_at, proposed_at: self.context.now() };
             shard.builder.record_instructions(shard.group.reader(), &pending.key, events, when)
         };
         self.propose_events_with_retry(shard, pending.timeout, build, CommandOutcome::decode).await
@@ -285,7 +287,10 @@ impl EventService {
                     &events,
                     Some(&facts),
                     counting,
-                    CommandTime { asked_at: pending.asked_at, proposed_at: self.context.now() },
+                    CommandTime {
+                        requested_at: pending.requested_at,
+                        proposed_at: self.context.now(),
+                    },
                 )
             };
             let part = self
@@ -313,7 +318,7 @@ impl EventService {
                     &events,
                     counting,
                     CommandTime {
-                        asked_at: pending.asked_at,
+                        requested_at: pending.requested_at,
                         proposed_at: retry_time(now, attempt),
                     },
                 )

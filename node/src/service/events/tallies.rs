@@ -19,7 +19,7 @@ use bailiwick_proto::{v1, validate};
 use bailiwick_raft::types::LogVersion;
 
 use super::EventService;
-use super::from_abroad::error_to_failure;
+use super::cross_domain::error_to_failure;
 use crate::join::join_all;
 use crate::keys::LIST_GRACE_MS;
 use crate::service::caller::VerifiedCaller;
@@ -97,7 +97,7 @@ impl EventService {
         let mut errors = validate::validate_events(request.clone())?.errors;
         if let Err(failure) = validate::check_guest_events(&request.events) {
             return Err(caller
-                .server_key
+                .api_key
                 .as_ref()
                 .and(caller.require_token().err())
                 .unwrap_or(failure));
@@ -186,7 +186,7 @@ impl EventService {
             .context
             .keys
             .cluster
-            .open_with(LIST_GRACE_MS, |keys| keys.log_ids.open_id(log_id).ok_or(unknown))?;
+            .try_each_key(LIST_GRACE_MS, |keys| keys.log_ids.open_id(log_id).ok_or(unknown))?;
         if self.today().saturating_sub(label.day) > LIST_DAYS_MAX {
             return Err(("log_id", "is of a list that is more than a week old"));
         }
@@ -253,7 +253,7 @@ impl EventService {
     /// Returns the number that stands for the sender of a reaction. Without a token, each list counts as another person.
     pub(super) fn number_reacting_person(&self, caller: &VerifiedCaller, list: &[u8; 16]) -> u64 {
         let shards = &self.users.shards;
-        let hash = match &caller.verified {
+        let hash = match &caller.verified_token {
             Some(user) if !injected_bug!(SteerByOnePerson) => {
                 shards.case_id(&self.users.derive_key(user), &[b"reaction"])
             }

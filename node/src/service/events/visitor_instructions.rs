@@ -53,7 +53,7 @@ impl EventService {
             format: FORMAT,
             token: caller.token.clone().unwrap_or_default(),
             instructions: events.iter().copied().map(event_to_instruction).collect(),
-            asked_ms: caller.asked_at.0,
+            asked_ms: caller.requested_at.0,
         };
         let client = self.users.remote_domains.with_timeout(HOME_TIMEOUT).for_caller(caller);
         let answer = match client.call_domain::<rpc::VisitorInstructions>(home, &notice).await {
@@ -89,15 +89,15 @@ impl EventService {
         home: &DomainId,
         instructions: &[Instruction],
     ) -> Result<InstructionAnswer, Failure> {
-        let law = self.context.resolve_law(caller.home(), caller.home());
-        if !pending.shard.has_outbox() || !law.home.reach.contains(self.context.domain()) {
+        let policy = self.context.resolve_policy(caller.home(), caller.home());
+        if !pending.shard.has_outbox() || !policy.home.reach.contains(self.context.domain()) {
             return Err(Failure::unavailable("the instructions can't wait in this domain"));
         }
         let user = pending.user();
         let source = NoticeSource {
             user: &user,
-            name: self.users.seal_caller(caller)?,
-            asked_at: caller.stated_at,
+            name: self.users.encrypt_user_id(caller)?,
+            requested_at: caller.stated_at,
         };
         self.users.queue_blocks(&source, home, instructions).await?;
         let accepted = u32::try_from(instructions.len()).unwrap_or(u32::MAX);
@@ -109,14 +109,14 @@ impl EventService {
         &self,
         token: &str,
         mut blocks: DelayedBlocks,
-        asked_at: UnixMillis,
+        requested_at: UnixMillis,
     ) -> Result<(), Failure> {
         for instruction in &mut blocks.instructions {
-            instruction.at_ms = Some(instruction.at_ms().min(asked_at.0));
+            instruction.at_ms = Some(instruction.at_ms().min(requested_at.0));
         }
         let store = async {
-            let caller = self.context.caller_from_token_at(token, asked_at)?;
-            let caller = VerifiedCaller { asked_at, stated_at: asked_at, ..caller };
+            let caller = self.context.caller_from_token_at(token, requested_at)?;
+            let caller = VerifiedCaller { requested_at, stated_at: requested_at, ..caller };
             caller.require_scope(TokenScope::Events)?;
             self.store_foreign_instructions(&caller, &blocks.instructions, ChangeOrigin::Outbox)
                 .await
@@ -133,7 +133,7 @@ impl EventService {
     ) -> Result<InstructionAnswer, Failure> {
         let mut caller = self.context.caller_from_token(&notice.token)?;
         caller.require_scope(TokenScope::Events)?;
-        caller.asked_at = UnixMillis(notice.asked_ms);
+        caller.requested_at = UnixMillis(notice.asked_ms);
         let CommandOutcome { accepted, duplicates, erased, .. } = self
             .store_foreign_instructions(&caller, &notice.instructions, ChangeOrigin::Request)
             .await?;

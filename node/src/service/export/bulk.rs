@@ -8,7 +8,7 @@ use bailiwick_auth::{TokenScope, VerifiedToken};
 use bailiwick_core::ids::{Subject, UnixMillis};
 use bailiwick_core::policy::{AgeAssurance, AgeBand, GlobalPrivacyControl, LimitKind, decide_with};
 use bailiwick_core::time::DAY_MS;
-use bailiwick_node_users::{Datum, EventKind, KnownUser};
+use bailiwick_node_users::{DataOrigin, EventKind, UserPrivacyState};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::v1::exports_server::Exports;
 use bailiwick_proto::{v1, validate};
@@ -111,7 +111,7 @@ impl UserService {
         let known = self.users.read_known(&user)?;
         let home = known.facts().map_or(&token.home, |facts| &facts.home);
         let is_resident = !known.has_left()
-            && self.users.find_other_domain(home).is_none()
+            && self.users.remote_home(home).is_none()
             && self.users.find_visitor_home(&user).is_none();
         if !is_resident
             || !token.may_speak_for(home)
@@ -125,14 +125,15 @@ impl UserService {
         }
 
         // The daily scan may not have reached an expired event yet.
-        let law = self.context.resolve_law(home, home);
+        let law = self.context.resolve_policy(home, home);
         let days = i64::from(law.policy.limits.get(LimitKind::EventsDays));
         let oldest = self.context.now().plus_ms(-days * DAY_MS);
         events.retain(|event| is_instruction(event) || read_time(event) >= Some(oldest));
         // An undo has done its work. In another cluster it could take back other events.
         events.retain(|event| event.of.is_none());
         if is_first_page && let Some(facts) = known.facts() {
-            let facts = facts.to_request_facts(known.judge(Datum::from_request(None)).choices);
+            let facts =
+                facts.to_request_facts(known.check_access(DataOrigin::from_request(None)).choices);
             let logged =
                 DecisionSubject { operation: "export", user: Some(&user), home, location: home };
             self.users.log_user_decision(logged, &facts, &decide_with(&law, &facts))?;
@@ -185,7 +186,7 @@ fn read_time(event: &v1::Event) -> Option<UnixMillis> {
 }
 
 /// Returns the line without an event. An importer tells the lines of an export by their `age_assurance`.
-fn describe_user(subject: &Subject, home: String, known: &KnownUser) -> v1::ImportedEvent {
+fn describe_user(subject: &Subject, home: String, known: &UserPrivacyState) -> v1::ImportedEvent {
     let v1::Consent { consent, sensitive, toggle, purposes, .. } = known.to_consent();
     let facts = known.facts();
     v1::ImportedEvent {

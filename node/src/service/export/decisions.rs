@@ -14,7 +14,7 @@ use bailiwick_node_cluster::control::ControlState;
 use bailiwick_node_users::crypto::UserKey;
 use bailiwick_node_users::decision_log::{FOUND_RECORDS_MAX, find_decisions};
 use bailiwick_node_users::read::read_decision_subjects;
-use bailiwick_node_users::{Datum, DatumFate, DatumSource, KnownUser};
+use bailiwick_node_users::{DataDisposition, DataOrigin, DataSource, UserPrivacyState};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{DecidedPack, DecisionRecord, DecisionSearch, FoundDecisions};
 use bailiwick_proto::v1;
@@ -85,10 +85,13 @@ impl DecisionFinder {
         records.retain(|(_, record)| {
             let at = UnixMillis(record.at_ms);
             let guest = of_guests.get(&record.row_key);
-            own.judge(Datum { at, source: DatumSource::OwnDecision }).fate == DatumFate::Kept
+            own.check_access(DataOrigin { at, source: DataSource::OwnDecision }).disposition
+                == DataDisposition::Kept
                 && guest.is_none_or(|guest| {
-                    guest.judge(Datum { at, source: DatumSource::AccountExport }).fate
-                        == DatumFate::Kept
+                    guest
+                        .check_access(DataOrigin { at, source: DataSource::AccountExport })
+                        .disposition
+                        == DataDisposition::Kept
                 })
         });
         // While a log is handed over, two nodes have it.
@@ -115,7 +118,10 @@ impl DecisionFinder {
     }
 
     /// Returns the record of each guest, by the names under which the log may know it.
-    fn index_guests(&self, guests: &[LocalUser]) -> Result<BTreeMap<Vec<u8>, KnownUser>, Failure> {
+    fn index_guests(
+        &self,
+        guests: &[LocalUser],
+    ) -> Result<BTreeMap<Vec<u8>, UserPrivacyState>, Failure> {
         let mut index = BTreeMap::new();
         for guest @ LocalUser { key, shard } in guests {
             let known = self.users.read_known(guest)?;
@@ -148,7 +154,8 @@ impl DecisionFinder {
     /// Returns the names under which the log may know a user.
     async fn list_subjects(&self, row_key: &[u8]) -> Result<[Vec<u8>; 3], Failure> {
         let user = row_key.try_into().map(UserKey::from_bytes);
-        let user = user.map_err(|_| Failure::invalid_field("row_key", "a row key has 32 bytes"))?;
+        let user =
+            user.map_err(|_| Failure::invalid_field("row_key", "a user key has 32 bytes"))?;
         let shard = self.users.shards.shard_of(&user);
         // The user may have got a key a moment ago. Without a quorum, this replica's rows must do.
         let _ = shard.group.read_barrier(self.users.context.time_limits.read_timeout).await;

@@ -11,7 +11,7 @@ use bailiwick_base::durable;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::NodeId;
 use bailiwick_net::rpc;
-use bailiwick_node_users::decision_log::folder::{find_place, list_logs, measure_files};
+use bailiwick_node_users::decision_log::folder::{list_logs, measure_files, safe_join};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::DecisionFileRequest;
 use bailiwick_proto::store::DecisionFiles;
@@ -31,7 +31,7 @@ fn read_files(dir: &Path, request: &DecisionFileRequest) -> io::Result<DecisionF
     let Some((log, name)) = request.name.split_once('/') else {
         return Ok(DecisionFiles { lengths: measure_files(dir)?, ..Default::default() });
     };
-    let path = list_logs(dir)?.get(log).and_then(|log| find_place(log, name));
+    let path = list_logs(dir)?.get(log).and_then(|log| safe_join(log, name));
     let file = File::open(path.ok_or(io::ErrorKind::NotFound)?)?;
     let mut content = vec![0; PART_BYTES];
     let read = file.read_at(&mut content, request.offset)?;
@@ -99,7 +99,7 @@ impl DecisionFinder {
         // A log's `members` sorts after its records. So a log counts only once it is whole.
         let lengths = self.fetch_lengths(node).await?;
         for (name, length) in &lengths {
-            let Some(path) = find_place(&self.dir, name) else { continue };
+            let Some(path) = safe_join(&self.dir, name) else { continue };
             let mut offset = fs::metadata(&path).map_or(0, |file| file.len());
             while offset < *length {
                 let part = self.fetch_part(node, name, offset).await?;

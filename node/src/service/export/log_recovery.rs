@@ -6,7 +6,7 @@ use std::time::Duration;
 use bailiwick_base::durable::{self, FileAccess};
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::time::DAY_MS;
-use bailiwick_node_users::decision_log::folder::{MEMBERS_FILE, find_place};
+use bailiwick_node_users::decision_log::folder::{MEMBERS_FILE, safe_join};
 
 use super::DecisionFinder;
 use crate::backup::{BackupError, BackupStore};
@@ -103,7 +103,7 @@ impl DecisionFinder {
     }
 
     async fn store_file(&self, log: &str, name: &str, bytes: Vec<u8>) -> Result<(), BackupError> {
-        let Some(path) = find_place(&self.dir, &format!("{log}/{name}")) else { return Ok(()) };
+        let Some(path) = safe_join(&self.dir, &format!("{log}/{name}")) else { return Ok(()) };
         let folder = self.dir.join(log);
         let store = move || {
             durable::create_private_dir(&folder)?;

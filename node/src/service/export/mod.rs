@@ -23,7 +23,8 @@ pub(crate) use self::scan_queue::ScanQueue;
 pub(super) use self::sealing::describe_head;
 use bailiwick_node_users::read::{EventReader, TimePosition, has_records};
 use bailiwick_node_users::{
-    Datum, DatumFate, DatumSource, StoredRequestFacts, UserEvent, UserProfile, UserReadError,
+    DataDisposition, DataOrigin, DataSource, StoredRequestFacts, UserEvent, UserProfile,
+    UserReadError,
 };
 
 use super::UserService;
@@ -115,8 +116,10 @@ impl UserService {
         export.complaints = self.list_explained_complaints(user).await?;
         for (guest, part) in guests.iter().zip(&mut export.guests) {
             // A merge has moved the earlier ones to the account.
-            let later = Datum { at: UnixMillis(i64::MAX), source: DatumSource::AccountExport };
-            if self.users.read_known(guest)?.judge(later).fate == DatumFate::Kept {
+            let later = DataOrigin { at: UnixMillis(i64::MAX), source: DataSource::AccountExport };
+            if self.users.read_known(guest)?.check_access(later).disposition
+                == DataDisposition::Kept
+            {
                 part.complaints = self.list_explained_complaints(guest).await?;
             }
         }
@@ -147,8 +150,8 @@ impl UserService {
             .events
             .iter()
             .filter(|event| {
-                let datum = Datum { at: event.at, source: DatumSource::AccountExport };
-                !is_guest || known.judge(datum).fate != DatumFate::Hidden
+                let datum = DataOrigin { at: event.at, source: DataSource::AccountExport };
+                !is_guest || known.check_access(datum).disposition != DataDisposition::Hidden
             })
             .map(event_to_proto)
             .collect();

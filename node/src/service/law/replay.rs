@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use bailiwick_core::ids::{Jurisdiction, UnixMillis};
 use bailiwick_core::policy::{
-    ApplicableLaw, Decision, DecisionInput, PackSet, decide, decide_with, decision_to_cells,
+    ApplicablePolicy, Decision, DecisionInput, PackSet, decide, decide_with, decision_to_cells,
     describe_gaps, list_ended_guarantees, shipped_cases,
 };
 use bailiwick_ledger::guarantee_to_proto;
@@ -85,7 +85,7 @@ pub(super) struct ReplayedLog {
 pub(super) struct LawComparison {
     laws: [PackSet; 2],
     day: Date,
-    resolved: HashMap<(Jurisdiction, Jurisdiction), [ApplicableLaw; 2]>,
+    resolved: HashMap<(Jurisdiction, Jurisdiction), [ApplicablePolicy; 2]>,
 }
 
 /// Returns whether a user would notice a difference. Other reason codes alone are none.
@@ -189,7 +189,7 @@ impl LawComparison {
         }
         let laws = self.resolved.entry((input.home, input.location)).or_insert_with_key(
             |(home, location)| {
-                self.laws.each_ref().map(|law| law.resolve_law(home, location, self.day))
+                self.laws.each_ref().map(|law| law.resolve_policy(home, location, self.day))
             },
         );
         let decisions = laws.each_ref().map(|law| decide_with(law, &input.facts));

@@ -56,7 +56,7 @@ impl LawRollout {
         loop {
             ticks.tick().await;
             if let Err(failure) = self.start_due_drafts().await.and(self.settle_changes().await) {
-                tracing::debug!(%failure, "a change of the law has to wait");
+                tracing::debug!(%failure, "a policy change has to wait");
             }
         }
     }

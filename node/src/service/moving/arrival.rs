@@ -19,7 +19,7 @@ const ID_TAKEN: &str = "this id had events here before the former home released 
 
 /// Checks that a field comes from the shop's backend. A token that it has minted for a browser can't vouch for an id.
 pub(super) fn require_key(token: &VerifiedToken, field: &str) -> Result<(), Failure> {
-    if token.server_key.as_ref().is_some_and(|key| key.mode == KeyMode::ForUser) {
+    if token.api_key.as_ref().is_some_and(|key| key.mode == KeyMode::ForUser) {
         return Ok(());
     }
     let failure = Failure::new(
@@ -50,8 +50,7 @@ impl UserMove<'_> {
         let token = self.caller.require_token()?;
         let Some(released_ms) = migration.released_ms else { return Ok(()) };
         let group = &self.user.shard.group;
-        if token.server_key.is_none()
-            || group.require_log_version(LogVersion::CHECKED_MOVES).is_err()
+        if token.api_key.is_none() || group.require_log_version(LogVersion::CHECKED_MOVES).is_err()
         {
             return Ok(());
         }

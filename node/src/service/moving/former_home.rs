@@ -7,7 +7,7 @@ use bailiwick_core::ids::{DomainId, Jurisdiction, Subject, UnixMillis};
 use bailiwick_core::policy::{DomainSet, JurisdictionRules};
 use bailiwick_net::VerifiedPeer;
 use bailiwick_node_users::{
-    BlockedItem, DeclaredInterests, KnownUser, StoredRequestFacts, UserClaim, UserProfile,
+    BlockedItem, DeclaredInterests, StoredRequestFacts, UserClaim, UserPrivacyState, UserProfile,
     UserRecord, read,
 };
 use bailiwick_proto::export::MovingHistory;
@@ -37,7 +37,7 @@ pub(super) struct FormerUser {
 }
 
 impl UserService {
-    /// Lets the server keys of the user's new home fetch and erase the rows here. A key alone proves nothing about a
+    /// Lets the API keys of the user's new home fetch and erase the rows here. A key alone proves nothing about a
     /// user of another domain.
     pub(super) async fn release_user(
         &self,
@@ -48,10 +48,8 @@ impl UserService {
         let user = self.users.require_stored_user(caller).await?;
         let message =
             "to is in no other domain of the cluster; within a domain, just name the new home";
-        let new_home = self
-            .users
-            .find_other_domain(to)
-            .ok_or_else(|| Failure::invalid_field("to", message))?;
+        let new_home =
+            self.users.remote_home(to).ok_or_else(|| Failure::invalid_field("to", message))?;
         user.shard.group.require_log_version(LogVersion::PERSONS)?;
         let token = caller.require_token()?;
         if new_id.is_some() {
@@ -86,7 +84,7 @@ impl UserService {
                 self.users.merge_choices(id, UserClaim::Departure(now), now).await?;
             }
             let reset = Handover { forgotten_ms: request.forgotten_ms, ..Handover::default() };
-            let new_home = KnownUser::from_handover(&reset)?;
+            let new_home = UserPrivacyState::from_handover(&reset)?;
             self.users.merge_choices(&user, UserClaim::OtherHome(&new_home), now).await?;
             self.users.announce_new_home(&user, from, &request.token).await?;
             self.users.share_choices(&user).await?;
@@ -189,8 +187,8 @@ impl UserService {
         from: &VerifiedPeer,
         erasure: &SliceErasureRequest,
     ) -> Result<ErasureTarget, Failure> {
-        let asked_at = Some(UnixMillis(erasure.asked_ms));
-        let caller = self.users.verify_home_peer(from, &erasure.token, asked_at)?;
+        let requested_at = Some(UnixMillis(erasure.asked_ms));
+        let caller = self.users.verify_home_peer(from, &erasure.token, requested_at)?;
         if let Some(user) = self.users.locate_former(caller.require_token()?).await?
             && !read::has_traces(user.shard.group.reader(), &user.key)?
             && self.has_decisions(&caller, &user).await?
@@ -296,7 +294,7 @@ impl UserService {
     ) -> Result<Option<FormerUser>, Failure> {
         let Some(record) = self.read_newest_record(user).await? else { return Ok(None) };
         let facts = record.known.facts();
-        let law = facts.map(|facts| self.context.resolve_law(&facts.home, &facts.location));
+        let law = facts.map(|facts| self.context.resolve_policy(&facts.home, &facts.location));
         // Only a home stores these.
         let has_choices =
             record.known.has_chosen() || record.interests != DeclaredInterests::default();

@@ -12,12 +12,12 @@ use bailiwick_core::time::DAY_MS;
 use bailiwick_net::rpc;
 use bailiwick_node_users::read::{EventReader, RecordReader};
 use bailiwick_node_users::{
-    CommandTime, Datum, DatumFate, DatumSource, DeclaredInterests, EventKind, UserClaim, UserEvent,
-    UserRecord,
+    CommandTime, DataDisposition, DataOrigin, DataSource, DeclaredInterests, EventKind, UserClaim,
+    UserEvent, UserRecord,
 };
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{Handover, HistoryPage};
-use bailiwick_proto::store::{EventRow, MovingProfile};
+use bailiwick_proto::store::{EventRecord, MovingProfile};
 use bailiwick_raft::types::LogVersion;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -29,7 +29,7 @@ use crate::service::user::access::LocalUser;
 
 pub(super) const NOT_LINKED: &str =
     "the new home may not store some events or interests with your present choices";
-pub(super) const TOO_OLD: &str = "some events are older than the law of the new home keeps them";
+pub(super) const TOO_OLD: &str = "some events are older than the retention period of the new home";
 const ERASED: &str = "some events or interests are from before an erasure, a reset, or a move away from the new home";
 const TOO_MANY: &str = "the interests of both homes are too many for one list";
 
@@ -91,8 +91,8 @@ impl UserMove<'_> {
 
     /// Returns whether data of this time may come along. Those that are forgotten don't count as left behind either.
     pub(super) fn is_wanted(&self, at: UnixMillis) -> bool {
-        let datum = Datum { at, source: DatumSource::Transfer };
-        self.known_user.judge(datum).fate != DatumFate::Forgotten
+        let datum = DataOrigin { at, source: DataSource::Transfer };
+        self.known_user.check_access(datum).disposition != DataDisposition::Forgotten
     }
 
     /// Returns the oldest time that the new home keeps. A shorter limit counts only once it may delete.
@@ -124,9 +124,9 @@ impl UserMove<'_> {
             let known =
                 self.service.users.read_known(&self.user)?.merge(UserClaim::Token(&stated))?;
             let stored = known.facts().unwrap_or(&stated);
-            let verdict = known.judge(Datum::from_request(self.caller.issued_by()));
+            let verdict = known.check_access(DataOrigin::from_request(self.caller.issued_at_max()));
             let facts = stored.to_request_facts(verdict.choices);
-            let law = self.service.context.require_law(&stored.home, &stored.home)?;
+            let law = self.service.context.require_policy(&stored.home, &stored.home)?;
             let decision = decide_with(&law, &facts);
             if logged.replace(facts) != Some(facts) {
                 self.service.users.log_user_decision(
@@ -184,9 +184,9 @@ impl UserMove<'_> {
         let known_ms = migration.asked_ms.max(migration.erased_ms).max(migration.forgotten_ms());
         // Like a line of an import, they have no time that could be trusted.
         let datum =
-            Datum { at: UnixMillis(known_ms + 1), source: DatumSource::Import(Consent::None) };
+            DataOrigin { at: UnixMillis(known_ms + 1), source: DataSource::Import(Consent::None) };
         [&page.categories, &page.creators, &page.languages].iter().any(|own| !own.is_empty())
-            && self.known_user.judge(datum).fate == DatumFate::Forgotten
+            && self.known_user.check_access(datum).disposition == DataDisposition::Forgotten
     }
 
     /// Returns the events to store. Those of an earlier attempt need no command, so each attempt gets further.
@@ -209,7 +209,7 @@ impl UserMove<'_> {
             if !self.is_wanted(event.at) {
                 continue;
             }
-            let is_linked = self.is_linked(terms, &event.item, event.meant_kind());
+            let is_linked = self.is_linked(terms, &event.item, event.target_kind());
             let obstacle =
                 (!is_linked).then_some(NOT_LINKED).or((event.at < oldest).then_some(TOO_OLD));
             if event.is_undone() && takes_undos && obstacle.is_none() {
@@ -264,8 +264,10 @@ impl UserMove<'_> {
             return Ok(Some(NOT_LINKED));
         }
         let shard = &self.user.shard;
-        let when =
-            CommandTime { asked_at: self.caller.asked_at, proposed_at: self.service.context.now() };
+        let when = CommandTime {
+            requested_at: self.caller.requested_at,
+            proposed_at: self.service.context.now(),
+        };
         let build =
             || shard.builder.put_interests(shard.group.reader(), &self.user.key, &joined, when);
         self.service.users.propose_with_retry(shard, &build).await?;
@@ -274,5 +276,5 @@ impl UserMove<'_> {
 }
 
 fn decode_event(row: &[u8]) -> Result<UserEvent, Failure> {
-    Ok(UserEvent::from_record(&EventRow::decode(row).map_err(unreadable_answer)?)?)
+    Ok(UserEvent::from_record(&EventRecord::decode(row).map_err(unreadable_answer)?)?)
 }

@@ -9,10 +9,10 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::{AgeBand, decide_with};
 use bailiwick_node_users::read::{hash_head, read_erased_at, read_last_erasure};
-use bailiwick_node_users::{Datum, GUESTS_MAX, StoredRequestFacts, UserClaim};
+use bailiwick_node_users::{DataOrigin, GUESTS_MAX, StoredRequestFacts, UserClaim};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::Handover;
-use bailiwick_proto::store::MergedRow;
+use bailiwick_proto::store::MergedRecord;
 use bailiwick_proto::v1;
 use bailiwick_raft::types::LogVersion;
 use futures::FutureExt as _;
@@ -24,9 +24,8 @@ use crate::service::caller::VerifiedCaller;
 use crate::service::user::access::LocalUser;
 use crate::service::user::joining::{JoinCause, NamedRows};
 
-const KEPT: &str = "the law or a choice of one of the two keeps some of the history out; it stays with the guest, until both allow it and are merged again";
-const DROPPED: &str =
-    "a child's law or the account's reset keeps some of the history out; that part is erased";
+const KEPT: &str = "the policy or a choice of one of the two keeps some of the history out; it stays with the guest, until both allow it and are merged again";
+const DROPPED: &str = "a policy for children or the account's reset keeps some of the history out; that part is erased";
 const SLICES_STAY: &str =
     "the guest's events in other domains can't come along; they stay with the guest";
 const MERGED_ELSEWHERE: &str =
@@ -163,11 +162,11 @@ impl UserService {
         guest: &MergeParty<'_>,
         was_merged: bool,
     ) -> Result<v1::MergeResponse, Failure> {
-        let asked_at = account.caller.asked_at;
-        let guest_time = self.choose_guest_time(guest, asked_at)?;
+        let requested_at = account.caller.requested_at;
+        let guest_time = self.choose_guest_time(guest, requested_at)?;
         self.users.note_token_of_change(account.caller, &account.user).await;
         let link = self.link_parties(account, guest, guest_time).await?;
-        self.move_complaints(&guest.user, &account.user, asked_at).await?;
+        self.move_complaints(&guest.user, &account.user, requested_at).await?;
         let migration = self.build_migration(&guest.user, self.context.domain()).await?;
         let moved = self.bring_history(account, guest, &migration).await?;
         // A guest who is still active stays for the next merge.
@@ -213,12 +212,12 @@ impl UserService {
     fn choose_guest_time(
         &self,
         guest: &MergeParty<'_>,
-        asked_at: UnixMillis,
+        requested_at: UnixMillis,
     ) -> Result<UnixMillis, Failure> {
         let erased_at = read_last_erasure(guest.user.shard.group.reader(), &guest.user.key)?;
         let wished_at = read_erased_at(guest.user.shard.group.reader(), &guest.user.key)?;
         let merged_at = if erased_at == wished_at { None } else { erased_at };
-        Ok(merged_at.map_or(asked_at, |at| at.plus_ms(1).max(asked_at)))
+        Ok(merged_at.map_or(requested_at, |at| at.plus_ms(1).max(requested_at)))
     }
 
     /// Returns the guest's row.
@@ -227,16 +226,16 @@ impl UserService {
         account: &MergeParty<'_>,
         guest: &MergeParty<'_>,
         guest_time: UnixMillis,
-    ) -> Result<MergedRow, Failure> {
+    ) -> Result<MergedRecord, Failure> {
         let login = JoinCause::Login {
             guest_time,
             is_unmarked: !guest.caller.is_guest(),
             room: self.make_room(account, guest).await?,
         };
-        let asked_at = account.caller.asked_at;
+        let requested_at = account.caller.requested_at;
         let link = self
             .users
-            .join_ids(&self.name_party(guest)?, &self.name_party(account)?, login, asked_at)
+            .join_ids(&self.name_party(guest)?, &self.name_party(account)?, login, requested_at)
             .await?;
         link.ok_or_else(|| refuse_guest(ErrorKind::Refused, MERGED_ELSEWHERE))
     }
@@ -252,8 +251,8 @@ impl UserService {
         &self,
         account: &MergeParty<'_>,
         guest: &MergeParty<'_>,
-    ) -> Result<MergedRow, Failure> {
-        let mut change = MergedRow::default();
+    ) -> Result<MergedRecord, Failure> {
+        let mut change = MergedRecord::default();
         let guests = self.users.read_merged(&account.newest_id).await?.guests;
         if guests.len() < GUESTS_MAX || guests.contains(&guest.user.key) {
             return Ok(change);
@@ -266,7 +265,7 @@ impl UserService {
                     || !self.list_complaints(&old).await?.is_empty());
             if !is_needed {
                 self.erasures
-                    .erase_dropped_guest(&account.newest_id, key, account.caller.asked_at)
+                    .erase_dropped_guest(&account.newest_id, key, account.caller.requested_at)
                     .await?;
                 change.dropped_guest = Some(key.as_bytes().into());
                 return Ok(change);
@@ -296,8 +295,9 @@ impl UserService {
             .await?;
         let record = self.read_newest_record(&guest.user).await?;
         let Some(record) = record else { return Ok(MovedHistory::default()) };
-        let law = self.context.resolve_law(&guest.facts.home, &guest.facts.home);
-        let verdict = record.known.judge(Datum::from_request(guest.caller.issued_by()));
+        let law = self.context.resolve_policy(&guest.facts.home, &guest.facts.home);
+        let verdict =
+            record.known.check_access(DataOrigin::from_request(guest.caller.issued_at_max()));
         let decision = decide_with(&law, &guest.facts.to_request_facts(verdict.choices));
         let source = HistorySource::Guest(&guest.user, &record.interests, &decision);
         attempt.fetch_history(source, migration).await

@@ -18,12 +18,14 @@ use bailiwick_core::hash::sha256_of;
 use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_core::policy::DomainSet;
 use bailiwick_net::rpc;
-use bailiwick_node_users::{Datum, DatumFate, DatumSource, KnownUser, UserClaim, UserRecord};
+use bailiwick_node_users::{
+    DataDisposition, DataOrigin, DataSource, UserClaim, UserPrivacyState, UserRecord,
+};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{
     FormerErasureRequest, Handover, HandoverRequest, Instruction, SliceErasureRequest,
 };
-use bailiwick_proto::store::{ChangeOrigin, MergedRow};
+use bailiwick_proto::store::{ChangeOrigin, MergedRecord};
 use bailiwick_proto::{v1, validate};
 use bailiwick_raft::types::LogVersion;
 
@@ -36,7 +38,8 @@ use crate::join::join_all;
 
 /// A former home may have to read a million events for one answer.
 const CALL_TIMEOUT: Duration = Duration::from_secs(15);
-const BARRED: &str = "the law of the former home bars sending events and interests to the new one";
+const BARRED: &str =
+    "the policy of the former home bars sending events and interests to the new one";
 const GUESTS_STAY: &str = "a merged guest has a history of its own, which can't come along";
 const COMPLAINT_WAITS: &str = "a complaint waits for its answer at the former home";
 const RELEASE_ADVICE: &str = "first send the move with `to` and a key of the former home";
@@ -51,7 +54,7 @@ struct UserMove<'a> {
     client: RemoteDomainClient,
     erase_rest: bool,
     /// The user's choices, merged from all homes. Nothing that is forgotten comes along.
-    known_user: KnownUser,
+    known_user: UserPrivacyState,
 }
 
 impl UserService {
@@ -73,7 +76,7 @@ impl UserService {
             user,
             client,
             erase_rest,
-            known_user: KnownUser::default(),
+            known_user: UserPrivacyState::default(),
         };
         let mut answer = v1::MoveResponse {
             not_asked: not_asked.iter().map(DomainId::to_string).collect(),
@@ -92,7 +95,7 @@ impl UserService {
                 answer.unreachable.push(domain.to_string());
                 continue;
             };
-            former_homes.push(KnownUser::from_handover(&migration)?);
+            former_homes.push(UserPrivacyState::from_handover(&migration)?);
             ages.extend(migration.child.clone());
             migrations.extend((!migration.fingerprint.is_empty()).then_some((domain, migration)));
         }
@@ -118,7 +121,7 @@ impl UserService {
         let stated = caller.facts_at_home(self.context.anonymous_service);
         for age in &ages {
             let former = stated.with_child_age(age)?;
-            let noted = self.users.note_facts(&attempt.user, &former, caller.asked_at, true);
+            let noted = self.users.note_facts(&attempt.user, &former, caller.requested_at, true);
             noted.await.map_err(mark_half_done)?;
         }
         for (domain, migration) in &migrations {
@@ -165,7 +168,7 @@ impl UserService {
         self.users.require_local_home(caller)?;
         let token = caller.require_token()?;
         let user = self.users.locate_resident(&token.issuer, token.user_subject()).await?;
-        if token.server_key.is_none() || user.has_owner() {
+        if token.api_key.is_none() || user.has_owner() {
             return Ok((self.users.locate_confirmed_user(caller).await?, None));
         }
         self.users.confirm_absence(&user).await?;
@@ -185,11 +188,16 @@ impl UserService {
             let unknown = || {
                 Failure::invalid_field("from", "from has no pack; write a code such as DE or US-CA")
             };
-            let named =
-                self.context.resolve_law(&place, &place).home.domain.clone().ok_or_else(unknown)?;
+            let named = self
+                .context
+                .resolve_policy(&place, &place)
+                .home
+                .domain
+                .clone()
+                .ok_or_else(unknown)?;
             return Ok(others.partition(|domain| *domain == named));
         }
-        let law = self.context.resolve_law(caller.home(), caller.home());
+        let law = self.context.resolve_policy(caller.home(), caller.home());
         Ok(others.partition(|domain| {
             law.home.reach.contains(domain)
                 || self.find_common_reach(domain).is_some_and(|reach| reach.contains(here))
@@ -200,7 +208,7 @@ impl UserService {
     fn find_common_reach(&self, domain: &DomainId) -> Option<DomainSet> {
         let view = self.control.view();
         let laws =
-            view.packs.packs().map(|file| self.context.resolve_law(file.pack(), file.pack()));
+            view.packs.packs().map(|file| self.context.resolve_policy(file.pack(), file.pack()));
         let own = laws.filter(|law| law.home.domain.as_ref() == Some(domain));
         own.map(|law| law.home.reach.clone()).reduce(|common, reach| common.intersection(&reach))
     }
@@ -229,18 +237,21 @@ impl UserMove<'_> {
     }
 
     /// Stores the choices of former homes. Returns all that is known then.
-    async fn adopt_choices(&self, former_homes: &[KnownUser]) -> Result<KnownUser, Failure> {
+    async fn adopt_choices(
+        &self,
+        former_homes: &[UserPrivacyState],
+    ) -> Result<UserPrivacyState, Failure> {
         let users = &self.service.users;
         self.user.shard.group.read_barrier(self.service.context.time_limits.write_timeout).await?;
         // One change for all homes, or a permission would hold until the next home's refusal is stored.
-        let merge = |all: KnownUser, former| all.merge(UserClaim::Arrival(former));
-        let former = former_homes.iter().try_fold(KnownUser::default(), merge)?;
+        let merge = |all: UserPrivacyState, former| all.merge(UserClaim::Arrival(former));
+        let former = former_homes.iter().try_fold(UserPrivacyState::default(), merge)?;
         let claim = UserClaim::Arrival(&former);
         // Ids that were renamed here have left together, and return together.
         for alias in users.list_aliases(&self.user).await? {
-            users.merge_choices(&alias, claim, self.caller.asked_at).await?;
+            users.merge_choices(&alias, claim, self.caller.requested_at).await?;
         }
-        users.merge_choices(&self.user, claim, self.caller.asked_at).await
+        users.merge_choices(&self.user, claim, self.caller.requested_at).await
     }
 
     /// Takes the slice that the user has here from visits. The former home has just named the user as this one.
@@ -259,21 +270,23 @@ impl UserMove<'_> {
     /// Makes this domain the home of rows that it has, and stores the mark of an account.
     async fn adopt_facts(&self, migration: &Handover) -> Result<(), Failure> {
         let service = self.service;
-        let asked_at = self.caller.asked_at;
+        let requested_at = self.caller.requested_at;
         let stated = self.caller.facts_at_home(service.context.anonymous_service);
         if migration.is_account
             && self.user.shard.group.require_log_version(LogVersion::PERSONS).is_ok()
         {
-            service.users.store_link(&self.user, MergedRow::default(), asked_at).await?;
+            service.users.store_link(&self.user, MergedRecord::default(), requested_at).await?;
         }
-        service.users.note_facts(&self.user, &stated, asked_at, false).await
+        service.users.note_facts(&self.user, &stated, requested_at, false).await
     }
 
     async fn adopt_blocks_and_slices(&self, migration: &Handover) -> Result<(), Failure> {
         // An earlier release tells no time.
         let is_left = |own: &&Instruction| {
-            let block = Datum { at: UnixMillis(own.blocked_ms), source: DatumSource::MovedBlock };
-            own.blocked_ms == 0 || self.known_user.judge(block).fate == DatumFate::Kept
+            let block =
+                DataOrigin { at: UnixMillis(own.blocked_ms), source: DataSource::MovedBlock };
+            own.blocked_ms == 0
+                || self.known_user.check_access(block).disposition == DataDisposition::Kept
         };
         let blocks: Vec<_> = migration.blocks.iter().filter(is_left).cloned().collect();
         let stored = self.service.events.store_foreign_instructions(
@@ -335,7 +348,8 @@ impl UserMove<'_> {
         if erased {
             // Without a time, the erasure would seem older than each choice, and spare the guests.
             let caller = self.caller;
-            let asked = if caller.asked_at.0 == 0 { caller.stated_at } else { caller.asked_at };
+            let asked =
+                if caller.requested_at.0 == 0 { caller.stated_at } else { caller.requested_at };
             let erasure = SliceErasureRequest {
                 format: FORMAT,
                 token: self.caller.token.clone().unwrap_or_default(),

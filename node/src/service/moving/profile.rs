@@ -62,8 +62,10 @@ impl UserMove<'_> {
             let listed = items.iter().filter(|item| catalog.find_index(item).is_some());
             profile.counted_items = listed.map(ItemId::to_string).collect();
         }
-        let when =
-            CommandTime { asked_at: self.caller.asked_at, proposed_at: self.service.context.now() };
+        let when = CommandTime {
+            requested_at: self.caller.requested_at,
+            proposed_at: self.service.context.now(),
+        };
         let build = || shard.builder.add_profile(shard.group.reader(), key, profile.clone(), when);
         self.service.users.propose_with_retry(shard, &build).await?;
         Ok(())

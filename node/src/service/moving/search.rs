@@ -29,7 +29,7 @@ impl UserService {
         caller: &VerifiedCaller,
         known: &[String],
     ) -> FormerHomes {
-        let law = self.context.resolve_law(caller.home(), caller.home());
+        let law = self.context.resolve_policy(caller.home(), caller.home());
         let may_ask = |domain: &DomainId| {
             law.home.reach.contains(domain) || known.contains(&domain.to_string())
         };

@@ -4,9 +4,9 @@
 use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_node_users::read::{read_erased_at, read_user_outbox};
 use bailiwick_node_users::schema::outbox_row_key;
-use bailiwick_node_users::{CommandTime, ErasureProgress, UserErasure, build_erasure_row};
+use bailiwick_node_users::{CommandTime, ErasureProgress, UserErasure, build_erasure_record};
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::store::{DomainErasure, MergedRow, OutboxOutcome, OutboxRow, Sealed};
+use bailiwick_proto::store::{DomainErasure, MergedRecord, OutboxOutcome, OutboxRecord, Sealed};
 use bailiwick_raft::types::LogVersion;
 
 use super::FIRST_CALL_TIMEOUT;
@@ -22,14 +22,14 @@ impl ErasureService {
         &self,
         user: &LocalUser,
         erase: &UserErasure,
-        asked_at: UnixMillis,
+        requested_at: UnixMillis,
     ) -> Result<(), Failure> {
         let LocalUser { key, shard } = user;
         let Ok(record) = shard.read_user(key) else { return Ok(()) };
         let has_slices = !self.context.open_local(&record)?.slices.is_empty();
         if has_slices && shard.group.require_log_version(LogVersion::PERSONS).is_ok() {
-            let row = MergedRow { name: erase.delivery.name.clone(), ..MergedRow::default() };
-            let when = CommandTime { asked_at, proposed_at: self.context.now() };
+            let row = MergedRecord { name: erase.delivery.name.clone(), ..MergedRecord::default() };
+            let when = CommandTime { requested_at, proposed_at: self.context.now() };
             let build = || shard.builder.record_merge(shard.group.reader(), key, row.clone(), when);
             self.users.propose_with_retry(shard, &build).await?;
         }
@@ -62,7 +62,7 @@ impl ErasureService {
         let Some(name) = progress.own_name() else { return Ok(()) };
         let open = self.users.open_name(name)?;
         let user = self.users.locate_resident(&open.issuer, &open.subject).await?;
-        self.resume_open_parts(&user, name, progress.asked_at).await
+        self.resume_open_parts(&user, name, progress.requested_at).await
     }
 
     /// Resumes the open erasure of a user who is back, since the request has the id. After a failure, the next
@@ -73,9 +73,9 @@ impl ErasureService {
         user: &LocalUser,
     ) {
         if user.shard.has_outbox()
-            && let Ok(Some(asked_at)) = read_erased_at(user.shard.group.reader(), &user.key)
-            && let Ok(name) = self.users.seal_caller(caller)
-            && let Err(failure) = Box::pin(self.resume_open_parts(user, &name, asked_at)).await
+            && let Ok(Some(requested_at)) = read_erased_at(user.shard.group.reader(), &user.key)
+            && let Ok(name) = self.users.encrypt_user_id(caller)
+            && let Err(failure) = Box::pin(self.resume_open_parts(user, &name, requested_at)).await
         {
             tracing::debug!(%failure, "an earlier erasure waits for the next request");
         }
@@ -85,9 +85,9 @@ impl ErasureService {
         &self,
         user: &LocalUser,
         name: &Sealed,
-        asked_at: UnixMillis,
+        requested_at: UnixMillis,
     ) -> Result<(), Failure> {
-        let id = ErasureReceiptId(self.users.shards.erasure_id(&user.key, asked_at));
+        let id = ErasureReceiptId(self.users.shards.erasure_id(&user.key, requested_at));
         let Some(erasure) = self.locate_erasure(user.shard.clone(), id.hash()).await? else {
             return Ok(());
         };
@@ -113,11 +113,11 @@ impl ErasureService {
         let is_former_home = !is_awaited || progress.former_homes.contains(domain);
         let message = DomainErasure {
             receipt: receipt.into(),
-            asked_ms: progress.asked_at.0,
+            asked_ms: progress.requested_at.0,
             is_former_home,
             is_passed_on: false,
         };
-        let row = build_erasure_row(&user.key, name, domain.as_str(), message);
+        let row = build_erasure_record(&user.key, name, domain.as_str(), message);
         if shard.has_outbox() {
             return self.queue_missing_row(user, row).await.map(|()| None);
         }
@@ -139,7 +139,7 @@ impl ErasureService {
         Ok(outcome)
     }
 
-    async fn queue_missing_row(&self, user: &LocalUser, row: OutboxRow) -> Result<(), Failure> {
+    async fn queue_missing_row(&self, user: &LocalUser, row: OutboxRecord) -> Result<(), Failure> {
         let stored = user.shard.group.read(|rows| read_user_outbox(rows, &user.key)).await?;
         if stored.iter().all(|it| outbox_row_key(it) != outbox_row_key(&row)) {
             self.users.queue_rows(&user.shard, vec![row]).await?;

@@ -88,7 +88,7 @@ impl UserAccess {
         &self,
         user: &LocalUser,
         refusals: &PassedRefusals,
-        asked_at: UnixMillis,
+        requested_at: UnixMillis,
     ) -> Result<bool, Failure> {
         let Some(address) = read_forwarding(user.shard.group.reader(), &user.key)? else {
             return Ok(false);
@@ -100,7 +100,7 @@ impl UserAccess {
                 address: Some(address.sealed_key),
                 ..refusals.clone()
             };
-            let nameless = NoticeSource { user, name: Sealed::default(), asked_at };
+            let nameless = NoticeSource { user, name: Sealed::default(), requested_at };
             self.queue_notice(&nameless, &[domain], Content::Refusals(refusals)).await?;
         }
         Ok(true)
@@ -124,14 +124,14 @@ impl UserAccess {
     pub(super) async fn receive_forwarded(
         &self,
         refusals: &PassedRefusals,
-        asked_at: UnixMillis,
+        requested_at: UnixMillis,
     ) -> Result<(), Failure> {
         let Some(user) = self.locate_address(refusals.address()).await? else { return Ok(()) };
-        let has_moved_on = self.forward_refusals(&user, refusals, asked_at).await?;
+        let has_moved_on = self.forward_refusals(&user, refusals, requested_at).await?;
         if has_moved_on && !has_records(user.shard.group.reader(), &user.key)? {
             return Ok(());
         }
-        self.store_refusals(&user, refusals, asked_at).await?;
+        self.store_refusals(&user, refusals, requested_at).await?;
         self.share_choices(&user).await
     }
 }

@@ -6,7 +6,7 @@ use bailiwick_node_users::crypto::UserKey;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::home_notice::Content;
 use bailiwick_proto::peer::{ChildAge, FreshStart, GuestMerged};
-use bailiwick_proto::store::{ChangeOrigin, MergedRow, Sealed, UserRole};
+use bailiwick_proto::store::{ChangeOrigin, MergedRecord, Sealed, UserRole};
 use bailiwick_raft::types::LogVersion;
 
 use super::NoticeSource;
@@ -45,7 +45,7 @@ impl UserAccess {
             self.store_notice(&source, &slices, Content::Child(child)).await?;
         }
         if let Some(until) = known.to_reset_notice() {
-            source.asked_at = until;
+            source.requested_at = until;
             self.store_notice(&source, &self.list_holders(user)?, Content::Reset(FreshStart {}))
                 .await?;
         }
@@ -62,10 +62,10 @@ impl UserAccess {
         if name.is_none() && user.has_owner() {
             return Ok(());
         }
-        let asked_at = self.read_known(user)?.to_reset_notice().unwrap_or(self.context.now());
+        let requested_at = self.read_known(user)?.to_reset_notice().unwrap_or(self.context.now());
         let source = match name {
-            Some(name) => Some(NoticeSource { user, name, asked_at }),
-            None => self.find_stored_source(user, asked_at).await?,
+            Some(name) => Some(NoticeSource { user, name, requested_at }),
+            None => self.find_stored_source(user, requested_at).await?,
         };
         let Some(source) = source else { return Ok(()) };
         self.queue_notice(&source, &self.list_holders(user)?, Content::Reset(FreshStart {})).await
@@ -79,7 +79,7 @@ impl UserAccess {
     ) -> Result<(), Failure> {
         let known = self.read_known(user)?;
         let Some(facts) = known.facts() else { return Ok(()) };
-        let merged = known.merge(UserClaim::Hint(&facts.with_child_age(child)?))?;
+        let merged = known.merge(UserClaim::RestrictOnly(&facts.with_child_age(child)?))?;
         match merged.facts().filter(|merged| *merged != facts) {
             Some(facts) => {
                 self.store_facts(&user.with_origin(ChangeOrigin::Link), facts, self.context.now())
@@ -108,7 +108,7 @@ impl UserAccess {
             return Ok(());
         }
         let account = self.derive_account_abroad(user).as_bytes().into();
-        let link = MergedRow { account: Some(account), ..MergedRow::default() };
+        let link = MergedRecord { account: Some(account), ..MergedRecord::default() };
         self.store_link(&user.with_origin(ChangeOrigin::Link), link, self.context.now()).await
     }
 }

@@ -22,9 +22,11 @@ use bailiwick_node_users::read::read_user_outbox;
 use bailiwick_node_users::schema::outbox_row_key;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{FormerErasureRequest, SliceErasureRequest, SliceFilesRequest};
-use bailiwick_proto::store::outbox_row::Message;
+use bailiwick_proto::store::outbox_record::Message;
 use bailiwick_proto::store::users_command::Change;
-use bailiwick_proto::store::{DomainErasure, OutboxAnswer, OutboxChange, OutboxOutcome, OutboxRow};
+use bailiwick_proto::store::{
+    DomainErasure, OutboxAnswer, OutboxChange, OutboxOutcome, OutboxRecord,
+};
 use bailiwick_raft::types::LogVersion;
 use futures::FutureExt as _;
 use tokio::time::timeout;
@@ -39,7 +41,7 @@ use crate::join::join_all;
 const FIRST_CALL_TIMEOUT: Duration = Duration::from_millis(1500);
 const FIRST_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(4);
 
-pub(super) fn build_answer(row: &OutboxRow, outcome: OutboxOutcome) -> OutboxAnswer {
+pub(super) fn build_answer(row: &OutboxRecord, outcome: OutboxOutcome) -> OutboxAnswer {
     OutboxAnswer {
         key: outbox_row_key(row),
         log_index: row.log_index,
@@ -52,7 +54,7 @@ pub(super) fn parse_user_key(bytes: &[u8]) -> Result<UserKey, Failure> {
     bytes.try_into().map(UserKey::from_bytes).map_err(Failure::broken)
 }
 
-fn parse_domain(row: &OutboxRow) -> Result<DomainId, Failure> {
+fn parse_domain(row: &OutboxRecord) -> Result<DomainId, Failure> {
     row.domain().parse().map_err(Failure::broken)
 }
 
@@ -65,7 +67,10 @@ impl UserShard {
 
 impl UserAccess {
     /// Returns the rows about a user that have no answer yet.
-    pub(super) async fn list_waiting(&self, user: &LocalUser) -> Result<Vec<OutboxRow>, Failure> {
+    pub(super) async fn list_waiting(
+        &self,
+        user: &LocalUser,
+    ) -> Result<Vec<OutboxRecord>, Failure> {
         let mut rows = user.shard.group.read(|rows| read_user_outbox(rows, &user.key)).await?;
         rows.retain(|row| !row.awaits_files);
         Ok(rows)
@@ -75,7 +80,7 @@ impl UserAccess {
     pub(crate) async fn queue_rows(
         &self,
         shard: &UserShard,
-        queued: Vec<OutboxRow>,
+        queued: Vec<OutboxRecord>,
     ) -> Result<u64, Failure> {
         let change = Change::Outbox(OutboxChange { queued, answers: Vec::new() });
         self.commit_plain(shard, change).await.map(|(log_index, _)| log_index)
@@ -94,7 +99,7 @@ impl UserAccess {
     }
 
     /// Returns whether this node has no connection to the domain that a row is for.
-    pub(crate) fn is_cut_off(&self, row: &OutboxRow) -> bool {
+    pub(crate) fn is_cut_off(&self, row: &OutboxRecord) -> bool {
         parse_domain(row).is_ok_and(|domain| !self.remote_domains.has_link(&domain))
     }
 }
@@ -111,7 +116,11 @@ impl ErasureService {
     }
 
     /// Sends a row once, and returns its answer. `within` is the time limit of a call to another domain.
-    pub(crate) async fn send_row(&self, row: &OutboxRow, within: Duration) -> Option<OutboxAnswer> {
+    pub(crate) async fn send_row(
+        &self,
+        row: &OutboxRecord,
+        within: Duration,
+    ) -> Option<OutboxAnswer> {
         if parse_domain(row).is_ok_and(|domain| self.context.policy.is_closed(&domain)) {
             return Some(build_answer(row, OutboxOutcome::NotYours));
         }
@@ -121,7 +130,7 @@ impl ErasureService {
 
     async fn deliver_message(
         &self,
-        row: &OutboxRow,
+        row: &OutboxRecord,
         within: Duration,
     ) -> Result<OutboxAnswer, Failure> {
         let user = parse_user_key(&row.row_key)?;
@@ -149,7 +158,7 @@ impl ErasureService {
     /// it before, it is sent again.
     async fn deliver_erasure(
         &self,
-        row: &OutboxRow,
+        row: &OutboxRecord,
         erasure: &DomainErasure,
         within: Duration,
     ) -> Result<OutboxOutcome, Failure> {

@@ -9,7 +9,7 @@ use bailiwick_net::PeerCall;
 use bailiwick_node_users::crypto::SealContext;
 use bailiwick_node_users::read::read_sealed_name;
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::store::{OutboxRow, Sealed, UserName};
+use bailiwick_proto::store::{OutboxRecord, Sealed, UserName};
 use prost::Message;
 
 use super::parse_domain;
@@ -98,7 +98,7 @@ impl UserAccess {
     }
 
     /// Seals the caller's id with the token, as proof of the request.
-    pub(in crate::service) fn seal_caller(
+    pub(in crate::service) fn encrypt_user_id(
         &self,
         caller: &VerifiedCaller,
     ) -> Result<Sealed, Failure> {
@@ -128,7 +128,7 @@ impl UserAccess {
     /// mints one for the same id.
     pub(super) async fn call_for_user<C: PeerCall>(
         &self,
-        row: &OutboxRow,
+        row: &OutboxRecord,
         within: Duration,
         to_request: impl Fn(String) -> C::Request,
     ) -> Result<C::Answer, Failure> {
@@ -143,7 +143,7 @@ impl UserAccess {
             }
         }
         // A domain speaks only for its own homes, also about a user who has left.
-        if self.find_other_domain(&home).is_some() {
+        if self.remote_home(&home).is_some() {
             let own = self.context.policy.list_homes(self.context.domain(), self.context.now());
             home = own.into_iter().next().unwrap_or(home);
         }

@@ -7,16 +7,16 @@ use bailiwick_core::ids::{DomainId, Jurisdiction, Subject, UnixMillis};
 use bailiwick_net::{VerifiedPeer, rpc};
 use bailiwick_node_users::read::{has_traces, read_erased_at, read_last_home, read_sealed_name};
 use bailiwick_node_users::{
-    ConsentPatch, Datum, DatumFate, DatumSource, KnownUser, StoredRequestFacts, UserClaim,
-    UserEvent,
+    ConsentPatch, DataDisposition, DataOrigin, DataSource, StoredRequestFacts, UserClaim,
+    UserEvent, UserPrivacyState,
 };
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::home_notice::Content;
 use bailiwick_proto::peer::{
     DelayedBlocks, HomeNotice, HomeNoticeAnswer, Instruction, NewId, PassedRefusals, Retractions,
 };
-use bailiwick_proto::store::outbox_row::Message;
-use bailiwick_proto::store::{ChangeOrigin, OutboxOutcome, OutboxRow, Sealed};
+use bailiwick_proto::store::outbox_record::Message;
+use bailiwick_proto::store::{ChangeOrigin, OutboxOutcome, OutboxRecord, Sealed};
 use prost::Message as _;
 use tokio::time::timeout;
 
@@ -40,7 +40,7 @@ pub(in crate::service) const EVENTS_PER_NOTICE: usize = 64;
 pub(in crate::service) struct NoticeSource<'a> {
     pub(in crate::service) user: &'a LocalUser,
     pub(in crate::service) name: Sealed,
-    pub(in crate::service) asked_at: UnixMillis,
+    pub(in crate::service) requested_at: UnixMillis,
 }
 
 impl UserAccess {
@@ -66,7 +66,7 @@ impl UserAccess {
             None => Some(NoticeSource {
                 user,
                 name: self.seal_name(token)?,
-                asked_at: caller.stated_at,
+                requested_at: caller.stated_at,
             }),
         };
         let Some(source) = source else { return Ok(()) };
@@ -77,11 +77,11 @@ impl UserAccess {
     pub(in crate::service) async fn find_stored_source<'a>(
         &self,
         user: &'a LocalUser,
-        asked_at: UnixMillis,
+        requested_at: UnixMillis,
     ) -> Result<Option<NoticeSource<'a>>, Failure> {
         let name =
             user.shard.group.read(|rows| read_sealed_name(rows, &user.shard.cipher, &user.key));
-        Ok(name.await?.map(|name| NoticeSource { user, name, asked_at }))
+        Ok(name.await?.map(|name| NoticeSource { user, name, requested_at }))
     }
 
     /// Earlier releases noted no new home. The refusals then go to all domains that the user's pack reaches.
@@ -113,7 +113,7 @@ impl UserAccess {
 
     /// Returns the other domains to which the pack of a home lets data go.
     pub(in crate::service) fn list_reached_domains(&self, home: &Jurisdiction) -> Vec<DomainId> {
-        let law = self.context.resolve_law(home, home);
+        let law = self.context.resolve_policy(home, home);
         let others = self.remote_domains.list_other_domains(self.context.domain());
         others.into_iter().filter(|domain| law.home.reach.contains(domain)).collect()
     }
@@ -178,7 +178,7 @@ impl UserAccess {
         } else {
             Content::NewId(NewId { home, id: token.user_subject().as_str().to_owned() })
         };
-        let source = NoticeSource { user, name, asked_at: self.context.now() };
+        let source = NoticeSource { user, name, requested_at: self.context.now() };
         self.queue_notice(&source, &domains, content).await
     }
 
@@ -188,24 +188,24 @@ impl UserAccess {
         source: &NoticeSource<'_>,
         domains: &[DomainId],
         content: Content,
-    ) -> Result<Vec<OutboxRow>, Failure> {
+    ) -> Result<Vec<OutboxRecord>, Failure> {
         let LocalUser { key, shard } = source.user;
         let has_items = matches!(content, Content::Retractions(_) | Content::Blocks(_));
         let notice = HomeNotice {
             token: String::new(),
-            asked_ms: source.asked_at.0,
+            asked_ms: source.requested_at.0,
             content: Some(content),
         };
         let notice = self.seal_for_domain(NOTICE_PURPOSE, &notice)?;
         let mut rows: Vec<_> = domains
             .iter()
-            .map(|domain| OutboxRow {
+            .map(|domain| OutboxRecord {
                 row_key: key.as_bytes().into(),
                 domain: Some(domain.to_string()),
                 name: Some(source.name.clone()),
                 has_items,
                 message: Some(Message::Notice(notice.clone())),
-                ..OutboxRow::default()
+                ..OutboxRecord::default()
             })
             .collect();
         if shard.has_outbox() && !rows.is_empty() {
@@ -237,7 +237,7 @@ impl UserAccess {
 
     pub(super) async fn deliver_notice(
         &self,
-        row: &OutboxRow,
+        row: &OutboxRecord,
         within: Duration,
     ) -> Result<(), Failure> {
         let Some(Message::Notice(notice)) = &row.message else {
@@ -267,7 +267,7 @@ impl UserAccess {
         &self,
         token: &VerifiedToken,
         refusals: PassedRefusals,
-        asked_at: UnixMillis,
+        requested_at: UnixMillis,
     ) -> Result<(), Failure> {
         let user = self.locate_resident(&token.issuer, token.user_subject()).await?;
         user.shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
@@ -276,9 +276,9 @@ impl UserAccess {
         if !is_from_here && !refusals.is_to_new_home {
             return Ok(());
         }
-        let known = self.store_refusals(&user, &refusals, asked_at).await?;
+        let known = self.store_refusals(&user, &refusals, requested_at).await?;
         if known.has_left() && refusals.is_to_new_home && refusals.hops < HOPS_MAX {
-            let source = NoticeSource { user: &user, name: self.seal_name(token)?, asked_at };
+            let source = NoticeSource { user: &user, name: self.seal_name(token)?, requested_at };
             self.queue_refusals(&source, &token.home, refusals).await?;
         }
         self.share_choices(&user).await
@@ -288,9 +288,9 @@ impl UserAccess {
         &self,
         user: &LocalUser,
         refusals: &PassedRefusals,
-        asked_at: UnixMillis,
-    ) -> Result<KnownUser, Failure> {
-        let known_user = KnownUser::from_refusals(refusals, asked_at)?;
+        requested_at: UnixMillis,
+    ) -> Result<UserPrivacyState, Failure> {
+        let known_user = UserPrivacyState::from_refusals(refusals, requested_at)?;
         self.merge_choices(user, UserClaim::OtherHome(&known_user), self.context.now()).await
     }
 
@@ -299,15 +299,16 @@ impl UserAccess {
         &self,
         token: &VerifiedToken,
         user: &LocalUser,
-        asked_at: UnixMillis,
+        requested_at: UnixMillis,
     ) -> Result<(), Failure> {
-        let source = DatumSource::Transfer;
-        if self.read_known(user)?.judge(Datum { at: asked_at, source }).fate == DatumFate::Forgotten
+        let source = DataSource::Transfer;
+        if self.read_known(user)?.check_access(DataOrigin { at: requested_at, source }).disposition
+            == DataDisposition::Forgotten
             || !has_traces(user.shard.group.reader(), &user.key)?
         {
             return Ok(());
         }
-        self.delete_history(user, Some(asked_at), self.seal_name_of(token, user)?).await?;
+        self.delete_history(user, Some(requested_at), self.seal_name_of(token, user)?).await?;
         self.share_choices(user).await
     }
 }
@@ -319,20 +320,20 @@ impl UserService {
         notice: HomeNotice,
     ) -> Result<HomeNoticeAnswer, Failure> {
         let users = &self.users;
-        let asked_at = UnixMillis(notice.asked_ms).min(self.context.now());
+        let requested_at = UnixMillis(notice.asked_ms).min(self.context.now());
         match notice.content {
             Some(Content::LateEvents(late)) => {
                 return self.events.receive_late_events(from, late).await;
             }
             Some(Content::Refusals(refusals)) if refusals.address.is_some() => {
-                users.receive_forwarded(&refusals, asked_at).await?;
+                users.receive_forwarded(&refusals, requested_at).await?;
             }
             Some(Content::Blocks(blocks)) => {
-                self.events.receive_delayed_blocks(&notice.token, blocks, asked_at).await?;
+                self.events.receive_delayed_blocks(&notice.token, blocks, requested_at).await?;
             }
             Some(content) => {
-                let caller = users.verify_home_peer(from, &notice.token, Some(asked_at))?;
-                self.receive_from_home(&VerifiedCaller { asked_at, ..caller }, content).await?;
+                let caller = users.verify_home_peer(from, &notice.token, Some(requested_at))?;
+                self.receive_from_home(&VerifiedCaller { requested_at, ..caller }, content).await?;
             }
             None => return Err(Failure::invalid("this release does not know the notice")),
         }
@@ -348,12 +349,12 @@ impl UserService {
         let users = &self.users;
         let token = caller.require_token()?;
         if let Content::Refusals(refusals) = content {
-            return users.receive_refusals(token, refusals, caller.asked_at).await;
+            return users.receive_refusals(token, refusals, caller.requested_at).await;
         }
         let rows = users.locate_foreign_rows(token).await?;
         for user in rows.iter() {
             match &content {
-                Content::Reset(_) => users.receive_reset(token, user, caller.asked_at).await?,
+                Content::Reset(_) => users.receive_reset(token, user, caller.requested_at).await?,
                 Content::Retractions(retractions) => {
                     self.events.receive_retractions(caller, user, retractions).await?;
                 }
@@ -362,12 +363,16 @@ impl UserService {
                 Content::NewHome(home) => {
                     let home = home.parse().map_err(hide_unreadable)?;
                     let id = token.user_subject();
-                    self.erasures.receive_new_home(token, user, home, id, caller.asked_at).await?;
+                    self.erasures
+                        .receive_new_home(token, user, home, id, caller.requested_at)
+                        .await?;
                 }
                 Content::NewId(NewId { home, id }) => {
                     let home = home.parse().map_err(hide_unreadable)?;
                     let id = id.parse().map_err(hide_unreadable)?;
-                    self.erasures.receive_new_home(token, user, home, &id, caller.asked_at).await?;
+                    self.erasures
+                        .receive_new_home(token, user, home, &id, caller.requested_at)
+                        .await?;
                 }
                 Content::Refusals(_) | Content::Blocks(_) | Content::LateEvents(_) => {}
             }
@@ -387,7 +392,7 @@ impl ErasureService {
         moved_at: UnixMillis,
     ) -> Result<(), Failure> {
         let users = &self.users;
-        let Some(domain) = users.find_other_domain(&home) else { return Ok(()) };
+        let Some(domain) = users.remote_home(&home) else { return Ok(()) };
         let known = users.read_known(user)?;
         let is_visitor = users.find_visitor_home(user).is_some() && !known.has_left();
         if !known.has_records() || !is_visitor && !known.has_left() {

@@ -14,12 +14,12 @@ fn error_to_answer(error: v1::BatchError) -> v1::RecommendResponse {
 }
 
 impl RecommendService {
-    pub(super) async fn answer_batch(
+    pub(super) async fn handle_batch(
         &self,
         backend: &VerifiedCaller,
         batch: v1::RecommendBatchRequest,
     ) -> Result<v1::RecommendBatchResponse, Failure> {
-        if backend.server_key.is_none() {
+        if backend.api_key.is_none() {
             return Err(refuse_without_key());
         }
         validate::check_batch_size(&batch)?;
@@ -61,8 +61,8 @@ impl RecommendService {
         caller.is_present = false;
 
         let mut answer = self.recommend_for(&caller, request.unwrap_or_default()).await?;
-        if caller.verified.is_some()
-            && self.users.read_known(&self.users.locate_user(&caller).await?)?.is_gone()
+        if !caller.is_anonymous()
+            && self.users.read_known(&self.users.locate_user(&caller).await?)?.is_moved_or_erased()
         {
             let text = "this user was erased or has moved away, and has permitted nothing since; send nothing";
             answer.notices.push(v1::Notice { key: "erased_user".into(), text: text.into() });

@@ -15,20 +15,20 @@ use super::{RecommendContext, RecommendService};
 use crate::service::report::name_counted_place;
 
 /// The bytes of a row's name that the report keeps. With more, a `log_id` would be too long for an event.
-const ROW_BYTES_MAX: usize = 96;
+const RECORD_BYTES_MAX: usize = 96;
 
-/// What is known about a result before it is ranked.
-pub(in crate::service) struct LabeledResult {
+/// The data by which the report tracks a result. They are fixed before the ranking.
+pub(in crate::service) struct ResultTracking {
     pub(in crate::service) label: ListLabel,
     /// The random part of the `log_id`.
     pub(in crate::service) nonce: [u8; 8],
     /// A pseudonymous number for the user, if this domain counts the result.
-    pub(in crate::service) person: Option<u32>,
+    pub(in crate::service) user_pseudonym: Option<u32>,
     /// The id under which the user counts, if an import has renamed the caller's.
     pub(in crate::service) newest_id: Option<UserKey>,
 }
 
-impl LabeledResult {
+impl ResultTracking {
     /// Returns the name of the arm, if the result is part of an A/B test.
     pub(super) fn arm_name(&self) -> Option<String> {
         if self.label.experiment == 0 {
@@ -66,7 +66,7 @@ pub(in crate::service) fn hash_domain(domain: &DomainId) -> u32 {
 
 /// Returns a row's name as the report has it.
 pub(in crate::service) fn shorten_row_name(row: &str) -> &str {
-    row.get(..row.floor_char_boundary(ROW_BYTES_MAX)).unwrap_or(row)
+    row.get(..row.floor_char_boundary(RECORD_BYTES_MAX)).unwrap_or(row)
 }
 
 impl RecommendService {
@@ -76,15 +76,15 @@ impl RecommendService {
         &self,
         ctx: RecommendContext<'_>,
         query: &RecommendQuery,
-    ) -> Result<LabeledResult, Failure> {
-        let RecommendContext { caller, user, law, facts, decision } = ctx;
+    ) -> Result<ResultTracking, Failure> {
+        let RecommendContext { caller, user, policy, facts, decision } = ctx;
 
         let mut random = [[0; 8]; 2];
         self.context.entropy.fill(random.as_flattened_mut())?;
         let [nonce, seed] = random;
 
-        let place = match law.packs.first() {
-            Some(pack) if law.home.resolution.as_pack().is_some() => {
+        let place = match policy.packs.first() {
+            Some(pack) if policy.home.resolution.as_pack().is_some() => {
                 name_counted_place(pack, caller.home())
             }
             _ => String::new(),
@@ -108,7 +108,7 @@ impl RecommendService {
         let here = self.context.domain();
         let is_abroad = identity.is_some() && decision.home_domain.as_ref() != Some(here);
         if label.is_uncounted || is_abroad {
-            return Ok(LabeledResult { label, nonce, person: None, newest_id });
+            return Ok(ResultTracking { label, nonce, user_pseudonym: None, newest_id });
         }
 
         // A known user always gets the same draws. They come from a keyed hash that only the home domain can compute.
@@ -132,9 +132,9 @@ impl RecommendService {
                 !decision.variant.required_signals().intersection(SignalSet::STORED).is_empty();
             let arm_rng = if !uses_profile {
                 request_rng
-            } else if let Some(at_home) = &user.at_home {
+            } else if let Some(home_record) = &user.home_record {
                 // A user who began as a guest keeps the guest's arm after signing in.
-                let first_guest = self.users.read_stored_links(at_home).await?.first_guest;
+                let first_guest = self.users.read_stored_links(home_record).await?.first_guest;
                 first_guest.map_or(user_rng, key_to_rng)
             } else {
                 user_rng
@@ -148,7 +148,7 @@ impl RecommendService {
         }
 
         let person = newest_id.map_or(user_rng, key_to_rng).draw_u64(0) as u32;
-        Ok(LabeledResult { label, nonce, person: Some(person), newest_id })
+        Ok(ResultTracking { label, nonce, user_pseudonym: Some(person), newest_id })
     }
 
     fn row_trials(&self, row_name: &str) -> RowTrials {
@@ -185,7 +185,7 @@ impl RecommendService {
     ) {
         let split = self
             .events
-            .steering
+            .traffic_allocation
             .find_split(label.experiment)
             .unwrap_or_else(|| TrafficSplit::new(start_share).into());
         let control_share = split.find_control_share(&label.place, age_band.as_str());

@@ -14,8 +14,8 @@ use bailiwick_auth::TokenScope;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, ItemId};
 use bailiwick_core::policy::{
-    ApplicableLaw, CountFloors, Decision, HomeStatus, ListPurpose, ProfileRead, Ratio, ReasonCode,
-    RequestFacts, Signal, SignalSet, are_events_linked_at_home, decide_with,
+    ApplicablePolicy, Decision, HomeStatus, ListPurpose, PrivacyThresholds, ProfileRead, Ratio,
+    ReasonCode, RequestFacts, Signal, SignalSet, are_events_linked_at_home, decide_with,
 };
 use bailiwick_core::ranking::RankingResult;
 use bailiwick_core::rng::CounterRng;
@@ -41,11 +41,11 @@ use prost::Message as _;
 use tokio::time::Instant;
 use tonic::{Request, Response};
 
-use self::label::LabeledResult;
+use self::label::ResultTracking;
 use super::caller::VerifiedCaller;
 use super::degraded::Degradation;
 use super::grpc::{MESSAGE_BYTES_MAX, RpcResult};
-use super::report::exposure::ListExposure;
+use super::report::exposure::ResultExposure;
 use super::report::{MeasuredResult, ResultMeter};
 use super::stage_meter::RequestStage;
 use super::user::context::{ContextUse, UserContext, build_history};
@@ -54,21 +54,21 @@ use super::{CatalogService, EventService, RevisionTracker, ServiceContext, UserA
 use crate::config::RankingConfig;
 use crate::keys::TOKEN_GRACE_MS;
 use crate::service::grpc_service::grpc_service;
-use crate::shards::{ForwardOutcome, OpenUser};
+use crate::shards::{CachedUser, ForwardOutcome};
 
-/// The time for which an app may cache a feed. A new policy is applied a day before it takes effect, so no cached feed
-/// outlives the old one.
-const FEED_LIFE_MS: i64 = DAY_MS;
+/// The time for which an app may cache a feed. Policies are published a day before they take
+/// effect, so a cached feed expires before its policy does.
+const FEED_TTL_MS: i64 = DAY_MS;
 /// The time for which an app may cache recommendations that are not a feed. It is short, because
 /// their policy depends on the hour.
-const MESSAGE_LIFE_MS: i64 = 10 * 60 * 1000;
+const NON_FEED_TTL_MS: i64 = 10 * 60 * 1000;
 /// The most bytes of recommendations in one gRPC message. The rest is reserved for the last decision, and for the
 /// errors of a batch.
 const RESPONSE_BYTES_MAX: usize = MESSAGE_BYTES_MAX - (1 << 20);
 /// The sections of the texts that a response can contain.
 const TEXT_SECTIONS: [&str; 3] = ["by_shop.", "parameter.", "reason."];
 
-/// Where the stored profile was read.
+/// The origin of the profile that a ranking uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ProfileSource {
     Home,
@@ -89,10 +89,10 @@ impl ProfileSource {
 /// A response that still lacks its decision, with what the log and the report need to know about its ranking.
 struct RankedResponse {
     response: v1::RecommendResponse,
-    unmet_minimums: Vec<v1::FloorUnmet>,
-    explored: Vec<ExploredItem>,
-    measured: Option<MeasuredResult>,
-    exposure: ListExposure,
+    unmet_constraints: Vec<v1::FloorUnmet>,
+    explored_items: Vec<ExploredItem>,
+    measurement: Option<MeasuredResult>,
+    exposure: ResultExposure,
 }
 
 /// The sender of a request, and what the policy has decided for them.
@@ -100,7 +100,7 @@ struct RankedResponse {
 pub(super) struct RecommendContext<'a> {
     pub(super) caller: &'a VerifiedCaller,
     pub(super) user: &'a UserContext,
-    pub(super) law: &'a ApplicableLaw,
+    pub(super) policy: &'a ApplicablePolicy,
     pub(super) facts: &'a RequestFacts,
     pub(super) decision: &'a Decision,
 }
@@ -109,11 +109,11 @@ pub(super) struct RecommendContext<'a> {
 struct RankingArgs<'a> {
     query: &'a RecommendQuery,
     /// The user's decrypted records, if the decision allows reading them.
-    cached_user: Option<&'a Arc<OpenUser>>,
+    cached_user: Option<&'a Arc<CachedUser>>,
     /// The label for the report. It has the user's arm of an A/B test.
     label: &'a ListLabel,
     /// The items of earlier pages.
-    shown: ShownItems,
+    shown_items: ShownItems,
     /// The random numbers for exploration. `None` turns exploration off.
     rng: Option<CounterRng>,
 }
@@ -136,7 +136,7 @@ pub struct RecommendService {
 }
 
 grpc_service!(
-    /// Answers `/v1/recommendations`.
+    /// Handles `/v1/recommendations`.
     impl Recommendations for RecommendService {
         async fn recommend(
             &self,
@@ -156,7 +156,7 @@ grpc_service!(
                 _ => self.recommend_for(&caller, request).await?,
             };
 
-            Ok(self.users.attach_hint(&caller, &connection, response))
+            Ok(self.users.attach_routing_hint(&caller, &connection, response))
         }
 
         async fn recommend_batch(
@@ -164,13 +164,13 @@ grpc_service!(
             request: Request<v1::RecommendBatchRequest>,
         ) -> RpcResult<v1::RecommendBatchResponse> {
             let (caller, batch) = self.context.accept(request)?;
-            Ok(Response::new(self.answer_batch(&caller, batch).await?))
+            Ok(Response::new(self.handle_batch(&caller, batch).await?))
         }
     }
 );
 
 impl RecommendService {
-    /// Answers one request.
+    /// Handles one request.
     pub(super) async fn recommend_for(
         &self,
         caller: &VerifiedCaller,
@@ -178,87 +178,100 @@ impl RecommendService {
     ) -> Result<v1::RecommendResponse, Failure> {
         let started_at = Instant::now();
         let meter = &self.context.stage_meter;
-        if caller.verified.is_some() {
+        if !caller.is_anonymous() {
             caller.require_scope(TokenScope::Recommend)?;
         }
 
-        // Exploration derives its random seed from the request, which validation consumes.
+        // Clone the request now: validation consumes it, and exploration needs it later to derive
+        // its seed.
         let exploration_request =
             self.events.is_exploration_enabled(&self.ranking).then(|| request.clone());
         let mut query = validate::validate_recommend_request(request)?;
         query.attribute_access = caller.attribute_access();
         self.wait_for_revision(&query).await?;
         self.check_query(caller, &query).await?;
-        let shown = self.open_page_token(caller, &query)?;
+        let shown_items = self.decrypt_page_token(caller, &query)?;
 
-        // The user is loaded before the leases are applied, so that their blocks still count while their home is treated
-        // as STRICT for lack of a lease.
-        let resolved_law = self.context.resolve_law(caller.home(), &caller.location);
+        // Load the user before applying the leases. Without a lease their home falls back to STRICT, but their blocked
+        // items must still apply.
+        let resolved_policy = self.context.resolve_policy(caller.home(), &caller.location);
         let receipt = query.receipt.as_deref();
         let load_user =
-            self.users.load_user_context(caller, ContextUse::Recommend, receipt, &resolved_law);
+            self.users.load_user_context(caller, ContextUse::Recommend, receipt, &resolved_policy);
         let user = meter.await_stage(RequestStage::User, load_user).await?;
 
-        let law = self.context.policy.apply_leases(&resolved_law, caller.home(), &caller.location);
+        let policy =
+            self.context.policy.apply_leases(&resolved_policy, caller.home(), &caller.location);
         let facts = RequestFacts {
             purpose: query.purpose,
-            toggle: user.choices.find_toggle(query.purpose),
+            toggle: user.choices.toggle_for(query.purpose),
             local_hour: query.local_hour,
             ..user.request_facts(caller, self.context.anonymous_service)
         };
-        let decision = user.annotate(decide_with(&law, &facts));
-        let ctx =
-            RecommendContext { caller, user: &user, law: &law, facts: &facts, decision: &decision };
+        let decision = user.annotate(decide_with(&policy, &facts));
+        let ctx = RecommendContext {
+            caller,
+            user: &user,
+            policy: &policy,
+            facts: &facts,
+            decision: &decision,
+        };
 
-        let mut labeled = self.label_result(ctx, &query).await?;
-        query.is_control = labeled.label.is_control;
+        let mut tracking = self.label_result(ctx, &query).await?;
+        query.is_control = tracking.label.is_control;
 
         let (cached_user, profile_source) = self.read_profile(ctx).await?;
         let rng = exploration_request
-            .and_then(|request| self.exploration_rng(ctx, request, labeled.nonce));
+            .and_then(|request| self.exploration_rng(ctx, request, tracking.nonce));
         let args = RankingArgs {
             query: &query,
             cached_user: cached_user.as_ref(),
-            label: &labeled.label,
-            shown,
+            label: &tracking.label,
+            shown_items,
             rng,
         };
-        let RankedResponse { mut response, unmet_minimums, explored, measured, exposure } =
-            self.rank_items(ctx, args)?;
+        let RankedResponse {
+            mut response,
+            unmet_constraints,
+            explored_items,
+            measurement,
+            exposure,
+        } = self.rank_items(ctx, args)?;
         check_response_size(&response)?;
 
         if self.is_degraded(ctx, profile_source) {
-            self.context.degraded_answers.count_answer(Degradation::ListWithoutHome);
+            self.context.degraded_answers.count_answer(Degradation::ResultWithoutHome);
             response.notices.push(home_unreachable_notice());
         }
 
-        // The app sends the user's reply to a survey question to `home_edge`, but only this domain could count it.
-        let event_domain = self.event_domain(caller, &resolved_law);
-        let is_elsewhere = event_domain.is_some_and(|domain| domain != self.context.domain());
-        if response.items.is_empty() || is_elsewhere {
-            labeled.label.asking_domain = None;
+        // Survey replies go to `home_edge`, but only this domain can record them. So skip the survey if `home_edge` is
+        // in another domain.
+        let event_domain = self.event_domain(caller, &resolved_policy);
+        let is_remote = event_domain.is_some_and(|domain| domain != self.context.domain());
+        if response.items.is_empty() || is_remote {
+            tracking.label.asking_domain = None;
         }
-        response.ask = labeled.label.asking_domain.map(|_| true);
+        response.ask = tracking.label.asking_domain.is_some().then_some(true);
 
-        let label = complete_label(&labeled, &response, &exposure);
+        let label = complete_label(&tracking, &response, &exposure);
         let (log_id, log_id_text) = meter.run_stage(RequestStage::Log, || {
-            self.users.log_recommendation(ctx, labeled.nonce, &label)
+            self.users.log_recommendation(ctx, tracking.nonce, &label)
         })?;
-        self.users.log_explored(&log_id, explored)?;
+        self.users.log_explored(&log_id, explored_items)?;
 
         response.decision = Some(v1::Decision {
             profile_source: profile_source.as_str().into(),
             log_id: log_id_text,
-            floors_unmet: unmet_minimums,
+            floors_unmet: unmet_constraints,
             ..decision_to_proto(&decision)
         });
-        response.arm = labeled.arm_name();
+        response.arm = tracking.arm_name();
         meter.run_stage(RequestStage::Count, || {
-            self.events.count_result(caller, &labeled, measured, &exposure)
+            self.events.count_result(caller, &tracking, measurement, &exposure)
         });
 
         response.receipt = user.receipt;
-        response.can_store_consent = Some(self.users.can_store_consent(caller, &resolved_law));
+        response.can_store_consent = Some(self.users.can_store_consent(caller, &resolved_policy));
         response.home_edge = self.edge_url(event_domain);
         response.served_by = Some(self.context.served_by());
         response.took_ms = started_at.elapsed().as_secs_f64() * 1000.0;
@@ -293,13 +306,13 @@ impl RecommendService {
     }
 
     /// Returns the items of earlier pages, which the query's page token lists.
-    fn open_page_token(
+    fn decrypt_page_token(
         &self,
         caller: &VerifiedCaller,
         query: &RecommendQuery,
     ) -> Result<ShownItems, Failure> {
-        self.context.keys.cluster.open_with(TOKEN_GRACE_MS, |keys| {
-            keys.pages.open_token(query.page.as_deref(), caller.user_identity())
+        self.context.keys.cluster.try_each_key(TOKEN_GRACE_MS, |keys| {
+            keys.pages.decrypt_token(query.page.as_deref(), caller.user_identity())
         })
     }
 
@@ -307,28 +320,32 @@ impl RecommendService {
     fn event_domain<'a>(
         &'a self,
         caller: &VerifiedCaller,
-        law: &'a ApplicableLaw,
+        policy: &'a ApplicablePolicy,
     ) -> Option<&'a DomainId> {
-        // A guest behind an API key has no home, so their clicks belong to the domain that has counted the result.
-        if caller.server_key.is_some() && caller.verified.is_none() {
+        // An anonymous user behind an API key has no home domain, so their clicks go to the domain that served the result.
+        if caller.api_key.is_some() && caller.is_anonymous() {
             Some(self.context.domain())
         } else {
-            law.home.domain.as_ref()
+            policy.home.domain.as_ref()
         }
     }
 
     /// Returns whether the recommendations may be worse than those that the user's home domain would have made.
     fn is_degraded(&self, ctx: RecommendContext<'_>, profile_source: ProfileSource) -> bool {
-        let RecommendContext { caller, user, law, decision, .. } = ctx;
+        let RecommendContext { caller, user, policy, decision, .. } = ctx;
         if user.home_status == HomeStatus::Reachable {
-            // A router before release 0.6 asks the domain of the user's location, even if their events are stored at home.
-            return profile_source == ProfileSource::VisitorSlice && are_events_linked_at_home(law);
+            // Routers before release 0.6 send a traveler's request to the local domain even if the
+            // events are stored at home. The visitor slice then lacks those events, so report the
+            // response as degraded.
+            return profile_source == ProfileSource::VisitorSlice
+                && are_events_linked_at_home(policy);
         }
 
-        // After a minute without contact to its domain, a jurisdiction counts as unknown, and so as STRICT.
+        // Treat an unknown jurisdiction as unreachable too, because it becomes unknown after a
+        // minute without contact to its domain.
         let is_home_unreachable =
-            decision.reasons.contains(ReasonCode::HomeUnreachable) || law.jurisdiction_unknown;
-        let home = self.context.resolve_law(caller.home(), caller.home()).home.domain.clone();
+            decision.reasons.contains(ReasonCode::HomeUnreachable) || policy.jurisdiction_unknown;
+        let home = self.context.resolve_policy(caller.home(), caller.home()).home.domain.clone();
         is_home_unreachable && home.is_some_and(|home| self.context.policy.has_domain(&home))
     }
 
@@ -336,10 +353,10 @@ impl RecommendService {
     async fn read_profile(
         &self,
         ctx: RecommendContext<'_>,
-    ) -> Result<(Option<Arc<OpenUser>>, ProfileSource), Failure> {
-        let RecommendContext { caller, user, law, decision, .. } = ctx;
+    ) -> Result<(Option<Arc<CachedUser>>, ProfileSource), Failure> {
+        let RecommendContext { caller, user, policy, decision, .. } = ctx;
         let here = self.context.domain();
-        let home = match &law.home.domain {
+        let home = match &policy.home.domain {
             Some(home) if decision.profile_read != ProfileRead::Nowhere => home,
             _ => return Ok((None, ProfileSource::Nowhere)),
         };
@@ -347,13 +364,14 @@ impl RecommendService {
             return Ok((user.cached_user.clone(), ProfileSource::Home));
         }
 
-        // A backend with an API key calls its own domain, wherever its guest is.
-        if caller.verified.is_none() {
+        // Don't redirect anonymous requests: they have no profile, and a backend always sends them
+        // to its own domain.
+        if caller.is_anonymous() {
             return Ok((None, ProfileSource::Nowhere));
         }
 
         if decision.profile_read == ProfileRead::Location
-            && law.location.domain.as_ref() == Some(here)
+            && policy.location.domain.as_ref() == Some(here)
         {
             let cached_user = self.users.open_visitor_slice(caller).await?;
             return Ok((Some(cached_user), ProfileSource::VisitorSlice));
@@ -369,10 +387,10 @@ impl RecommendService {
         args: RankingArgs<'_>,
     ) -> Result<RankedResponse, Failure> {
         let RecommendContext { caller, user, decision, .. } = ctx;
-        let RankingArgs { query, cached_user, label, shown, rng } = args;
+        let RankingArgs { query, cached_user, label, shown_items, rng } = args;
 
         let history = self.granted_history(cached_user, &user.blocked, decision.granted_signals)?;
-        let popular = self.popular_items(decision);
+        let popular_items = self.popular_items(decision);
         let now = self.context.now();
         let catalog = self.catalog.view_for(query.attribute_access, now);
         let thresholds = self.privacy_thresholds(decision);
@@ -397,15 +415,15 @@ impl RecommendService {
 
         let input = RecommendationInput {
             decision,
-            floors: thresholds,
+            thresholds,
             query,
             now,
             location: &caller.location,
             age_min: decision.trace.age,
             history: &history,
             disclosure,
-            shown: &shown,
-            popular: &popular,
+            shown: &shown_items,
+            popular: &popular_items,
             exposure: released_exposure,
             objectives: self.ranking.objectives,
             exploration_share_max,
@@ -418,23 +436,23 @@ impl RecommendService {
         if let Some(cached_user) = cached_user {
             self.users.recount_bytes(cached_user);
         }
-        for fault in &ranking.failures {
-            tracing::error!(%fault, "candidate source failed");
+        for error in &ranking.source_errors {
+            tracing::error!(%error, "candidate source failed");
         }
 
         let indices: Vec<_> = ranking.items.iter().map(|item| item.index).collect();
-        let measured = meter.run_stage(RequestStage::Measure, || {
+        let measurement = meter.run_stage(RequestStage::Measure, || {
             self.result_meter.measure_items(caller.home(), decision, &catalog, &indices)
         });
         let objectives = row_objectives(query, &catalog).unwrap_or(self.ranking.objectives);
         let exposure =
-            ListExposure::from_ranking(&ranking, &catalog, objectives.has_fair_attention());
+            ResultExposure::from_ranking(&ranking, &catalog, objectives.has_fair_attention());
 
         Ok(RankedResponse {
             response: self.build_response(caller, &input, &catalog, &ranking),
-            unmet_minimums: unmet_constraints_to_proto(&ranking),
-            explored: explored_to_proto(&ranking, &catalog),
-            measured,
+            unmet_constraints: unmet_constraints_to_proto(&ranking),
+            explored_items: explored_to_proto(&ranking, &catalog),
+            measurement,
             exposure,
         })
     }
@@ -451,16 +469,15 @@ impl RecommendService {
         let notices = build_notices(input, catalog, ranking);
 
         let next_page = if ranking.has_more {
-            let shown = ShownItems::after_page(input, catalog, ranking);
+            let shown_items = ShownItems::after_page(input, catalog, ranking);
             let keys = self.context.keys.cluster.current_keys();
-            keys.pages.seal_token(&shown, caller.user_identity())
+            keys.pages.encrypt_token(&shown_items, caller.user_identity())
         } else {
             None
         };
 
-        let life_ms =
-            if query.purpose == ListPurpose::Feed { FEED_LIFE_MS } else { MESSAGE_LIFE_MS };
-        let expires_at = ranking.cap_at_first_expiry(catalog, input.now.plus_ms(life_ms));
+        let ttl_ms = if query.purpose == ListPurpose::Feed { FEED_TTL_MS } else { NON_FEED_TTL_MS };
+        let expires_at = ranking.cap_at_first_expiry(catalog, input.now.plus_ms(ttl_ms));
 
         let texts = self.load_texts(query, ranking);
         let items = self.context.stage_meter.run_stage(RequestStage::Explain, || {
@@ -503,7 +520,7 @@ impl RecommendService {
     /// Returns the part of the user's history that the granted signals allow. It is cached with the user's record.
     fn granted_history(
         &self,
-        cached_user: Option<&Arc<OpenUser>>,
+        cached_user: Option<&Arc<CachedUser>>,
         blocked: &[ItemId],
         granted: SignalSet,
     ) -> Result<Arc<CachedHistory>, Failure> {
@@ -518,8 +535,8 @@ impl RecommendService {
     }
 
     /// Returns the privacy thresholds: the stricter of the decision's and this domain's.
-    pub(super) fn privacy_thresholds(&self, decision: &Decision) -> CountFloors {
-        self.context.policy.find_release_floors(decision.count_floors(), self.context.now())
+    pub(super) fn privacy_thresholds(&self, decision: &Decision) -> PrivacyThresholds {
+        self.context.policy.release_thresholds(decision.privacy_thresholds(), self.context.now())
     }
 
     /// Returns the popular items that pass the privacy threshold, or none if the decision forbids aggregate counts.
@@ -553,17 +570,17 @@ fn check_response_size(response: &v1::RecommendResponse) -> Result<(), Failure> 
     Err(Failure::invalid_field("include", message))
 }
 
-/// Returns the label with what is known only after the ranking.
+/// Adds the item count and the explored items to the label.
 fn complete_label(
-    labeled: &LabeledResult,
+    tracking: &ResultTracking,
     response: &v1::RecommendResponse,
-    exposure: &ListExposure,
+    exposure: &ResultExposure,
 ) -> ListLabel {
-    let is_counted = labeled.person.is_some();
+    let is_counted = tracking.user_pseudonym.is_some();
     ListLabel {
         items: Some(response.items.len() as u32),
         explored: if is_counted { exposure.explored_hashes() } else { Vec::new() },
-        ..labeled.label.clone()
+        ..tracking.label.clone()
     }
 }
 

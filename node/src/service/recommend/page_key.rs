@@ -20,7 +20,7 @@ impl PageKey {
     }
 
     /// Returns the token of the next page, unless the list is as long as it can be.
-    pub(crate) fn seal_token(
+    pub(crate) fn encrypt_token(
         &self,
         shown: &ShownItems,
         user: Option<(&Issuer, &Subject)>,
@@ -35,7 +35,7 @@ impl PageKey {
     ///
     /// # Errors
     /// A [`Failure`] for the field `page`, if the token is damaged or of another user or cluster.
-    pub(crate) fn open_token(
+    pub(crate) fn decrypt_token(
         &self,
         token: Option<&str>,
         user: Option<(&Issuer, &Subject)>,
@@ -67,11 +67,11 @@ mod tests {
         let anna = "anna".parse().unwrap();
         let bert = "bert".parse().unwrap();
         let shown = ShownItems::from_bytes(b"first second");
-        let token = key.seal_token(&shown, Some((&issuer, &anna)));
-        let opened = key.open_token(token.as_deref(), Some((&issuer, &anna))).unwrap();
+        let token = key.encrypt_token(&shown, Some((&issuer, &anna)));
+        let opened = key.decrypt_token(token.as_deref(), Some((&issuer, &anna))).unwrap();
         assert_eq!(opened.to_bytes(), shown.to_bytes());
         for other in [Some((&issuer, &bert)), None] {
-            assert!(key.open_token(token.as_deref(), other).is_err());
+            assert!(key.decrypt_token(token.as_deref(), other).is_err());
         }
     }
 }

@@ -9,7 +9,7 @@ use bailiwick_core::limits;
 use bailiwick_core::policy::{ClosedEnum as _, Consent, PersonalizationToggle};
 use bailiwick_core::report::{CensusCell, Tally, TallyKind, day_to_month};
 use bailiwick_node_users::crypto::UserKey;
-use bailiwick_node_users::{KnownUser, ReportChanges, census_to_row, counts_to_change};
+use bailiwick_node_users::{ReportChanges, UserPrivacyState, census_to_record, counts_to_change};
 use bailiwick_proto::store::{ListLabel, TallyChange};
 use bailiwick_proto::v1;
 use parking_lot::Mutex;
@@ -17,10 +17,10 @@ use prost::Message as _;
 
 use super::census::{CensusName, MeasuredResult, name_counted_place};
 use super::consent_answers::SWITCHED_OFF;
-use super::exposure::{ListExposure, UnsentExposure};
+use super::exposure::{ResultExposure, UnsentExposure};
 use crate::service::EventService;
 use crate::service::caller::VerifiedCaller;
-use crate::service::recommend::label::LabeledResult;
+use crate::service::recommend::label::ResultTracking;
 
 /// A node that dies loses the counts of this time.
 const FLUSH_INTERVAL: Duration = Duration::from_secs(5);
@@ -68,7 +68,7 @@ impl EventService {
         day: u32,
     ) -> Option<u64> {
         let shards = &self.users.shards;
-        let key = newest_id.unwrap_or(self.users.derive_key(caller.verified.as_ref()?));
+        let key = newest_id.unwrap_or(self.users.derive_key(caller.verified_token.as_ref()?));
         let month = *day_to_month(day).start();
         Some(u128::from_le_bytes(shards.case_id(&key, &[&month.to_be_bytes()])) as u64)
     }
@@ -77,9 +77,9 @@ impl EventService {
     pub(in crate::service) fn count_result(
         &self,
         caller: &VerifiedCaller,
-        list: &LabeledResult,
+        list: &ResultTracking,
         measured: Option<MeasuredResult>,
-        exposure: &ListExposure,
+        exposure: &ResultExposure,
     ) {
         if caller.is_probe() {
             return;
@@ -89,7 +89,7 @@ impl EventService {
         let person = self
             .number_person(caller, list.newest_id, day)
             .unwrap_or(u64::from_le_bytes(list.nonce));
-        if list.person.is_some() {
+        if list.user_pseudonym.is_some() {
             let person = if injected_bug!(SteerByOnePerson) {
                 u64::from_le_bytes(list.nonce)
             } else {
@@ -104,7 +104,7 @@ impl EventService {
             let name = std::mem::take(&mut measured.name);
             measured.add_to_cell(unsent.count_in_census(day, name, Some(person)));
         }
-        if let Some(person) = list.person {
+        if let Some(person) = list.user_pseudonym {
             let (tally, people) = unsent.tallies.entry(label).or_default();
             tally.add_counts(0, &TallyKind::List.to_counts(1));
             if list.label.asking_domain.is_some() {
@@ -128,11 +128,11 @@ impl EventService {
     pub(in crate::service) fn count_answers(
         &self,
         caller: &VerifiedCaller,
-        known: &KnownUser,
+        known: &UserPrivacyState,
         after: &v1::Consent,
     ) {
         let before = known.to_consent();
-        let law = self.context.resolve_law(caller.home(), caller.home());
+        let law = self.context.resolve_policy(caller.home(), caller.home());
         let day = self.today();
         let is_counted = law.policy.limits.dp_epsilon_max.is_none() && !caller.is_probe();
         let (true, Some(pack), Some(person)) =
@@ -184,7 +184,7 @@ impl EventService {
             .into_iter()
             .map(|((day, name), cell)| {
                 let k_min = *k_min.get_or_insert_with(find_floor);
-                census_to_row(name.into_label(day), CensusCell { k_min, ..cell })
+                census_to_record(name.into_label(day), CensusCell { k_min, ..cell })
             })
             .collect();
         let mut tallies = tallies.chunks(limits::EVENTS_MAX);

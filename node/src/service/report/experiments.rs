@@ -10,7 +10,7 @@ use bailiwick_core::report::{
 };
 use bailiwick_node_ranking::catalog::CatalogView;
 use bailiwick_node_users::StoredTally;
-use bailiwick_proto::store::{ListLabel, StoredShare, TestStateRow};
+use bailiwick_proto::store::{ListLabel, StoredShare, TestStateRecord};
 use bailiwick_proto::v1;
 use bailiwick_proto::validate::RowKind;
 
@@ -44,7 +44,7 @@ impl RunningTest {
     /// Returns the split that follows from the stored state and the counts, if the test has a goal.
     pub(super) fn split_traffic(
         &self,
-        state: &TestStateRow,
+        state: &TestStateRecord,
         cells: &ArmCells,
         k_min: u32,
     ) -> Option<TrafficSplit> {
@@ -93,7 +93,7 @@ pub(super) struct StoredTests<'a> {
     pub(super) cells: Vec<(ListLabel, StoredTally)>,
     pub(super) revenue: &'a StoredRevenue,
     /// By the experiment's id.
-    pub(super) states: BTreeMap<u32, TestStateRow>,
+    pub(super) states: BTreeMap<u32, TestStateRecord>,
 }
 
 /// Returns the experiments that are `running` or had lists on the report's days, the newest first.
@@ -139,7 +139,7 @@ pub(super) fn report_experiments(
 }
 
 /// Returns the fields of a test with a goal. Only a running test has a split, which can be ahead of the stored state.
-fn report_state(state: TestStateRow, split: Option<TrafficSplit>) -> v1::ExperimentReport {
+fn report_state(state: TestStateRecord, split: Option<TrafficSplit>) -> v1::ExperimentReport {
     let to_point = |stored: &StoredShare| {
         Some(v1::SharePoint {
             at: time_to_rfc3339(UnixMillis(stored.at_ms))?,

@@ -27,14 +27,14 @@ const SHORT_HASHES: u64 = 1 << 14;
 
 /// The creators and the explored items of one result.
 #[derive(Default)]
-pub(in crate::service) struct ListExposure {
+pub(in crate::service) struct ResultExposure {
     /// The hash of each item's creator, with the item's attention in thousandths.
     creators: Vec<(u64, u64)>,
     explored: Vec<u64>,
     has_fair_attention: bool,
 }
 
-impl ListExposure {
+impl ResultExposure {
     pub(in crate::service) fn from_ranking(
         ranking: &RankingResult,
         catalog: &CatalogView<'_>,
@@ -122,7 +122,7 @@ pub(super) struct UnsentExposure {
 }
 
 impl UnsentExposure {
-    pub(super) fn count_result(&self, label: &ListLabel, exposure: &ListExposure, person: u64) {
+    pub(super) fn count_result(&self, label: &ListLabel, exposure: &ResultExposure, person: u64) {
         let month = *day_to_month(label.day).start();
         let add_count = |counts: &mut BTreeMap<u64, StoredExposure>, subject, count| {
             let own = counts.entry(subject).or_default();
@@ -255,14 +255,16 @@ impl EventService {
     /// Returns the dues by the served item-to-item tables, whose counts of users don't fade.
     pub(super) async fn find_dues(&self) -> Result<Arc<CreatorDues>, Failure> {
         let built_ms = self.catalog.view().served_lists().map(|lists| lists.stamp.built_ms);
-        if let Some((_, dues)) = self.steering.dues.lock().as_ref().filter(|it| it.0 == built_ms) {
+        if let Some((_, dues)) =
+            self.traffic_allocation.dues.lock().as_ref().filter(|it| it.0 == built_ms)
+        {
             return Ok(Arc::clone(dues));
         }
         let catalog = Arc::clone(&self.catalog);
         let dues = self.offload.call(move || CreatorDues::from_catalog(&catalog.view())).await;
         let dues =
             Arc::new(dues.map_err(|error| Failure::new(ErrorKind::Broken, error.to_string()))?);
-        *self.steering.dues.lock() = Some((built_ms, Arc::clone(&dues)));
+        *self.traffic_allocation.dues.lock() = Some((built_ms, Arc::clone(&dues)));
         Ok(dues)
     }
 

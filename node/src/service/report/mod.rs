@@ -30,7 +30,7 @@ pub(crate) use self::consent_answers::ConsentAnswers;
 pub(crate) use self::counting::UnsentCounts;
 use self::days::DaySums;
 use self::experiments::{RunningTest, StoredTests, report_experiments};
-pub(crate) use self::steering::Steering;
+pub(crate) use self::steering::TrafficAllocation;
 use self::steering::list_row_arms;
 use super::grpc::RpcResult;
 use super::recommend::label::shorten_row_name;

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bailiwick_core::policy::{CountFloors, Ratio};
+use bailiwick_core::policy::{PrivacyThresholds, Ratio};
 use bailiwick_core::ranking::ItemTrial;
 use bailiwick_core::report::{CreatorDebts, TrafficSplit};
 use bailiwick_core::time::DAY_MS;
@@ -16,7 +16,7 @@ use bailiwick_node_ranking::recommend::{ItemTrials, ReleasedExposure};
 use bailiwick_node_users::read::read_test_state;
 use bailiwick_node_users::{ReportChanges, TallyPeriod};
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::store::{ExposureKind, ListLabel, StoredShare, TestStateRow};
+use bailiwick_proto::store::{ExposureKind, ListLabel, StoredShare, TestStateRecord};
 use bailiwick_proto::validate::{NamedRow, RowKind};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
@@ -40,7 +40,7 @@ const SHARE_NOTE_INTERVAL_MS: i64 = 10_000;
 
 /// The values that one node has last computed.
 #[derive(Default)]
-pub(crate) struct Steering {
+pub(crate) struct TrafficAllocation {
     /// By the id of their test.
     splits: Mutex<BTreeMap<u32, Arc<TrafficSplit>>>,
     exposure: Mutex<Option<Arc<ExposureRelease>>>,
@@ -59,9 +59,9 @@ impl ExposureRelease {
     pub(in crate::service) fn select_for(
         &self,
         label: &ListLabel,
-        floors: CountFloors,
+        thresholds: PrivacyThresholds,
     ) -> ReleasedExposure<'_> {
-        if floors.k_min > self.trials.k_min {
+        if thresholds.k_min > self.trials.k_min {
             return ReleasedExposure::default();
         }
         ReleasedExposure {
@@ -71,7 +71,7 @@ impl ExposureRelease {
     }
 }
 
-impl Steering {
+impl TrafficAllocation {
     pub(in crate::service) fn find_split(&self, experiment: u32) -> Option<Arc<TrafficSplit>> {
         self.splits.lock().get(&experiment).cloned()
     }
@@ -98,7 +98,7 @@ pub(super) fn list_row_arms<'a>(
 impl EventService {
     /// Returns the exposure counts that this node has last released.
     pub(in crate::service) fn exposure_release(&self) -> Option<Arc<ExposureRelease>> {
-        self.steering.exposure()
+        self.traffic_allocation.exposure()
     }
 
     pub(crate) async fn maintain_steering(self: Arc<Self>, settings: RankingConfig) {
@@ -112,12 +112,14 @@ impl EventService {
             }
 
             let began = Instant::now();
-            let floors =
-                self.context.policy.find_release_floors(CountFloors::default(), self.context.now());
-            if let Err(failure) = self.refresh_splits(floors.k_min).await {
+            let thresholds = self
+                .context
+                .policy
+                .release_thresholds(PrivacyThresholds::default(), self.context.now());
+            if let Err(failure) = self.refresh_splits(thresholds.k_min).await {
                 tracing::debug!(%failure, "A/B tests keep their last shares");
             }
-            if let Err(failure) = self.refresh_exposure(&settings, floors.k_min).await {
+            if let Err(failure) = self.refresh_exposure(&settings, thresholds.k_min).await {
                 tracing::debug!(%failure, "rankings keep the last exposure");
             }
             sleep((began.elapsed() * PAUSE_PER_READ).clamp(REFRESH_INTERVAL, PAUSE_MAX)).await;
@@ -127,7 +129,10 @@ impl EventService {
     async fn refresh_splits(&self, k_min: u32) -> Result<(), Failure> {
         let mut running = RunningTest::list_all(&self.catalog.view());
         running.retain(|_, test| test.goal.is_some());
-        self.steering.splits.lock().retain(|id, _| running.keys().any(|(_, own)| own == id));
+        self.traffic_allocation
+            .splits
+            .lock()
+            .retain(|id, _| running.keys().any(|(_, own)| own == id));
         if running.is_empty() {
             return Ok(());
         }
@@ -145,7 +150,7 @@ impl EventService {
             if has_counts {
                 changes.extend(self.build_state_change(id, &state, &split));
             }
-            self.steering.splits.lock().insert(id, Arc::new(split));
+            self.traffic_allocation.splits.lock().insert(id, Arc::new(split));
         }
 
         for test_states in changes.chunks(bailiwick_core::limits::EVENTS_MAX) {
@@ -155,7 +160,10 @@ impl EventService {
         Ok(())
     }
 
-    pub(super) async fn read_test_state(&self, experiment: u32) -> Result<TestStateRow, Failure> {
+    pub(super) async fn read_test_state(
+        &self,
+        experiment: u32,
+    ) -> Result<TestStateRecord, Failure> {
         self.users.shards.first().group.read(|rows| read_test_state(rows, experiment)).await
     }
 
@@ -163,19 +171,19 @@ impl EventService {
     fn build_state_change(
         &self,
         experiment: u32,
-        state: &TestStateRow,
+        state: &TestStateRecord,
         split: &TrafficSplit,
-    ) -> Option<TestStateRow> {
+    ) -> Option<TestStateRecord> {
         let share = StoredShare {
             at_ms: self.context.now().0,
             control_share: split.control_share.to_thousandths(),
         };
-        let change = TestStateRow {
+        let change = TestStateRecord {
             experiment,
             winner: split.verdicts.winner.map(String::from),
             guarded_groups: split.verdicts.guarded_groups.iter().cloned().collect(),
             shares: vec![share],
-            ..TestStateRow::default()
+            ..TestStateRecord::default()
         };
         let has_verdict =
             change.winner != state.winner || change.guarded_groups != state.guarded_groups;
@@ -190,7 +198,7 @@ impl EventService {
         let fair_arms = self.list_fair_arms(settings);
         let is_exploring = self.is_exploration_enabled(settings);
         if fair_arms.is_empty() && !is_exploring {
-            *self.steering.exposure.lock() = None;
+            *self.traffic_allocation.exposure.lock() = None;
             return Ok(());
         }
 
@@ -220,7 +228,8 @@ impl EventService {
                 trials.by_item.insert(item, ItemTrial { showings, clicks });
             }
         }
-        *self.steering.exposure.lock() = Some(Arc::new(ExposureRelease { trials, debts }));
+        *self.traffic_allocation.exposure.lock() =
+            Some(Arc::new(ExposureRelease { trials, debts }));
         Ok(())
     }
 

@@ -7,14 +7,16 @@ use bailiwick_auth::TokenScope;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, Jurisdiction, UnixMillis};
 use bailiwick_core::pinned::Pinned;
-use bailiwick_core::policy::ApplicableLaw;
+use bailiwick_core::policy::ApplicablePolicy;
 use bailiwick_net::SharedTrust;
 use bailiwick_net::grpc::PeerInfo;
 use bailiwick_node_cluster::replication::{CommittedCommand, GroupError};
 use bailiwick_node_users as users;
 use bailiwick_node_users::consent_receipt::LastReceipt;
 use bailiwick_node_users::crypto::UserKey;
-use bailiwick_node_users::{BlockedItem, CommandBuildError, CommandOutcome, KnownUser, UserRecord};
+use bailiwick_node_users::{
+    BlockedItem, CommandBuildError, CommandOutcome, UserPrivacyState, UserRecord,
+};
 use bailiwick_proto::edge;
 use bailiwick_proto::failure::{CodedFailure, Failure};
 use bailiwick_proto::routes::PublicRequest;
@@ -103,9 +105,9 @@ impl UserAccess {
     pub(in crate::service) fn require_known_domain(
         &self,
         caller: &VerifiedCaller,
-        law: &ApplicableLaw,
+        policy: &ApplicablePolicy,
     ) -> Result<(), Failure> {
-        match &law.home.domain {
+        match &policy.home.domain {
             Some(home) if !self.has_domain(home) => Err(self.describe_lack_of_domain(caller)),
             _ => Ok(()),
         }
@@ -115,10 +117,10 @@ impl UserAccess {
     pub(in crate::service) fn can_store_consent(
         &self,
         caller: &VerifiedCaller,
-        law: &ApplicableLaw,
+        policy: &ApplicablePolicy,
     ) -> bool {
-        caller.verified.as_ref().is_some_and(|user| user.has_scope(TokenScope::Person))
-            && law.home.domain.as_ref().is_some_and(|home| self.has_domain(home))
+        caller.verified_token.as_ref().is_some_and(|user| user.has_scope(TokenScope::Person))
+            && policy.home.domain.as_ref().is_some_and(|home| self.has_domain(home))
     }
 
     fn has_domain(&self, domain: &DomainId) -> bool {
@@ -126,9 +128,9 @@ impl UserAccess {
     }
 
     /// Returns the domain of a home, if that is another one of the cluster.
-    pub(in crate::service) fn find_other_domain(&self, home: &Jurisdiction) -> Option<DomainId> {
-        let law = self.context.policy.resolve_last_known(home, home, self.context.now());
-        let domain = law.home.domain.clone();
+    pub(in crate::service) fn remote_home(&self, home: &Jurisdiction) -> Option<DomainId> {
+        let policy = self.context.policy.resolve_last_known(home, home, self.context.now());
+        let domain = policy.home.domain.clone();
         domain.filter(|it| it != self.context.domain() && self.context.policy.has_domain(it))
     }
 
@@ -149,8 +151,8 @@ impl UserAccess {
         &self,
         caller: &VerifiedCaller,
     ) -> Result<Option<DomainId>, Failure> {
-        let law = self.context.resolve_law(caller.home(), &caller.location);
-        match law.home.domain.clone().filter(|home| self.has_domain(home)) {
+        let policy = self.context.resolve_policy(caller.home(), &caller.location);
+        match policy.home.domain.clone().filter(|home| self.has_domain(home)) {
             None => self.context.require_policy_lease().map(|()| None),
             found => Ok(found),
         }
@@ -158,12 +160,12 @@ impl UserAccess {
 
     /// The message names the pack, since the code in a token could be as fine as a street.
     fn describe_lack_of_domain(&self, caller: &VerifiedCaller) -> Failure {
-        let law = self.context.resolve_law(caller.home(), &caller.location);
-        let message = match (law.home.resolution.as_pack(), &law.home.domain) {
+        let policy = self.context.resolve_policy(caller.home(), &caller.location);
+        let message = match (policy.home.resolution.as_pack(), &policy.home.domain) {
             (Some(pack), Some(domain)) => {
                 let pack = pack.pack();
                 let here = self.context.domain();
-                let other_way = if law.home.reach.contains(here) {
+                let other_way = if policy.home.reach.contains(here) {
                     format!(
                         ", or host the jurisdiction with `bailiwick policy draft --host {pack}`"
                     )
@@ -195,7 +197,7 @@ impl UserAccess {
     ) -> ForwardOutcome<A> {
         let Some(holders) = self.find_holders(caller) else { return ForwardOutcome::Declined };
         // The holder of a visitor's slice calls the home.
-        let home = self.find_other_domain(caller.home());
+        let home = self.remote_home(caller.home());
         let within =
             within + home.map_or(Duration::ZERO, |it| self.remote_domains.travel_time(&it));
         let within_ms = u32::try_from(within.as_millis()).unwrap_or(u32::MAX);
@@ -204,7 +206,7 @@ impl UserAccess {
     }
 
     /// Adds the holders of the caller's group to an answer, unless the call came from a router of another domain.
-    pub(in crate::service) fn attach_hint<A>(
+    pub(in crate::service) fn attach_routing_hint<A>(
         &self,
         caller: &VerifiedCaller,
         connection: &Extensions,
@@ -222,7 +224,7 @@ impl UserAccess {
 
     /// Returns the way to the group of a user who is at home here. `None` on a node that has all groups.
     fn find_holders(&self, caller: &VerifiedCaller) -> Option<&HolderClient> {
-        let token = caller.verified.as_ref()?;
+        let token = caller.verified_token.as_ref()?;
         (self.shards.lacks_groups() && self.require_local_home(caller).is_ok())
             .then(|| self.shards.holders_of(&self.derive_key(token)))
     }
@@ -340,13 +342,13 @@ impl UserAccess {
     pub(super) fn issue_receipt(
         &self,
         caller: &VerifiedCaller,
-        known: &KnownUser,
+        known: &UserPrivacyState,
         blocked: &[BlockedItem],
         last: &LastReceipt,
     ) -> Option<String> {
         let (user, audience) = caller.receipt_subject()?;
         Some(self.context.keys.receipt_signer().sign_receipt(
-            known.to_receipt(caller.issued_by()),
+            known.to_receipt(caller.issued_at_max()),
             blocked,
             &user,
             audience,

@@ -1,10 +1,11 @@
-//! Stores what a claim changes of a user's choices and facts. [`KnownUser::merge`] says what that is.
+//! Stores what a claim changes of a user's choices and facts. [`UserPrivacyState::merge`] says what that is.
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::{AgeBand, GlobalPrivacyControl};
 use bailiwick_node_users::{
-    CommandTime, CountingPolicy, KnownUser, RecordChange, StoredRequestFacts, UserClaim, read,
+    CommandTime, CountingPolicy, RecordChange, StoredRequestFacts, UserClaim, UserPrivacyState,
+    read,
 };
 use bailiwick_proto::failure::Failure;
 use bailiwick_raft::types::LogVersion;
@@ -16,7 +17,10 @@ use crate::service::caller::VerifiedCaller;
 
 impl UserAccess {
     /// Returns what this replica knows about a user.
-    pub(in crate::service) fn read_known(&self, user: &LocalUser) -> Result<KnownUser, Failure> {
+    pub(in crate::service) fn read_known(
+        &self,
+        user: &LocalUser,
+    ) -> Result<UserPrivacyState, Failure> {
         let known =
             read::read_known_user(user.shard.group.reader(), &user.shard.cipher, &user.key)?;
         self.context.open_local(&known).cloned()
@@ -27,29 +31,29 @@ impl UserAccess {
     pub(in crate::service) fn inspect_known<T>(
         &self,
         user: &LocalUser,
-        inspect: impl FnOnce(&KnownUser) -> T,
+        inspect: impl FnOnce(&UserPrivacyState) -> T,
     ) -> Result<T, Failure> {
-        if let Some(open) = self.shards.open_users.find_user(&user.shard, &user.key) {
+        if let Some(open) = self.shards.cached_users.find_user(&user.shard, &user.key) {
             return Ok(inspect(&self.context.open_local(&open.record)?.known));
         }
-        let known = user.shard.group.cached_known_user(&user.key, || self.read_known(user))?;
+        let known = user.shard.group.cached_privacy_state(&user.key, || self.read_known(user))?;
         Ok(inspect(&known))
     }
 
     /// Returns a copy of what [`Self::inspect_known`] shows.
-    pub(in crate::service) fn cached_known_user(
+    pub(in crate::service) fn cached_privacy_state(
         &self,
         user: &LocalUser,
-    ) -> Result<KnownUser, Failure> {
-        self.inspect_known(user, KnownUser::clone)
+    ) -> Result<UserPrivacyState, Failure> {
+        self.inspect_known(user, UserPrivacyState::clone)
     }
 
     /// Returns the knowledge about a user after the facts of a request.
     pub(in crate::service) fn merge_caller(
         &self,
         caller: &VerifiedCaller,
-        known: &KnownUser,
-    ) -> Result<KnownUser, Failure> {
+        known: &UserPrivacyState,
+    ) -> Result<UserPrivacyState, Failure> {
         let stated = caller.facts_at_home(self.context.anonymous_service);
         Ok(known.merge(caller.to_claim(&stated))?)
     }
@@ -59,13 +63,13 @@ impl UserAccess {
         &self,
         user: &LocalUser,
         claim: UserClaim<'_>,
-        asked_at: UnixMillis,
-    ) -> Result<KnownUser, Failure> {
-        match self.merge_choices_once(user, claim, asked_at).await {
+        requested_at: UnixMillis,
+    ) -> Result<UserPrivacyState, Failure> {
+        match self.merge_choices_once(user, claim, requested_at).await {
             // The user has chosen meanwhile, or was erased.
             Err(failure) if failure.kind == ErrorKind::Stale => {
                 user.shard.group.read_barrier(self.context.time_limits.write_timeout).await?;
-                self.merge_choices_once(user, claim, asked_at).await
+                self.merge_choices_once(user, claim, requested_at).await
             }
             merged => merged,
         }
@@ -75,14 +79,14 @@ impl UserAccess {
         &self,
         user: &LocalUser,
         claim: UserClaim<'_>,
-        asked_at: UnixMillis,
-    ) -> Result<KnownUser, Failure> {
-        let known = self.cached_known_user(user)?;
+        requested_at: UnixMillis,
+    ) -> Result<UserPrivacyState, Failure> {
+        let known = self.cached_privacy_state(user)?;
         let shard = &user.shard;
         let merged = known.merge(claim)?;
         let RecordChange { patch, reset_until } = known.plan_change(&merged);
         if let Some(patch) = patch {
-            let when = CommandTime { asked_at, proposed_at: self.context.now() };
+            let when = CommandTime { requested_at, proposed_at: self.context.now() };
             let build = || shard.builder.put_consent(shard.group.reader(), &user.key, patch, when);
             self.commit_sealed(shard, &build).await?;
         }
@@ -100,21 +104,24 @@ impl UserAccess {
         &self,
         user: &LocalUser,
         stated: &StoredRequestFacts,
-        asked_at: UnixMillis,
+        requested_at: UnixMillis,
         is_stored: bool,
     ) -> Result<(), Failure> {
-        let known = self.cached_known_user(user)?;
+        let known = self.cached_privacy_state(user)?;
         let is_from_child = stated.is_minor() && stated.stated_at.0 != 0;
         // A former home learns nothing more, unless it is stricter.
-        let claim =
-            if known.has_left() { UserClaim::Hint(stated) } else { UserClaim::Token(stated) };
+        let claim = if known.has_left() {
+            UserClaim::RestrictOnly(stated)
+        } else {
+            UserClaim::Token(stated)
+        };
         let merged = known.merge(claim)?;
         if merged == known || !(is_stored || known.has_records() || is_from_child) {
             return Ok(());
         }
         self.share_age(user, stated).await?;
         let held = if known.has_left() { merged.facts() } else { None };
-        self.store_facts(user, held.unwrap_or(stated), asked_at).await
+        self.store_facts(user, held.unwrap_or(stated), requested_at).await
     }
 
     /// Stores the home, the age and the opt-out signal of a stored user's request without events, if they differ from
@@ -123,11 +130,14 @@ impl UserAccess {
         &self,
         caller: &VerifiedCaller,
         user: &LocalUser,
-        known: &KnownUser,
+        known: &UserPrivacyState,
     ) {
         let mut stated = caller.facts_at_home(self.context.anonymous_service);
         if !caller.can_correct_facts() {
-            match known.merge(UserClaim::Hint(&stated)).map(|merged| merged.facts().cloned()) {
+            match known
+                .merge(UserClaim::RestrictOnly(&stated))
+                .map(|merged| merged.facts().cloned())
+            {
                 Ok(Some(stricter)) if caller.is_present => stated = stricter,
                 _ => return,
             }
@@ -148,7 +158,7 @@ impl UserAccess {
                 return;
             }
         }
-        let noted = self.note_facts(user, &stated, caller.asked_at, true);
+        let noted = self.note_facts(user, &stated, caller.requested_at, true);
         if !matches!(timeout(self.context.time_limits.read_timeout, noted).await, Ok(Ok(()))) {
             tracing::debug!("the facts of a token wait for its next request");
         }
@@ -169,14 +179,14 @@ impl UserAccess {
         &self,
         LocalUser { key, shard }: &LocalUser,
         facts: &StoredRequestFacts,
-        asked_at: UnixMillis,
+        requested_at: UnixMillis,
     ) -> Result<(), Failure> {
         if shard.group.require_log_version(LogVersion::ANSWER_TIMES).is_err() {
             return Ok(());
         }
         let reader = shard.group.reader();
         let counting = CountingPolicy::Uncounted;
-        let when = CommandTime { asked_at, proposed_at: self.context.now() };
+        let when = CommandTime { requested_at, proposed_at: self.context.now() };
         let build =
             || shard.builder.record_linked_events(reader, key, &[], Some(facts), counting, when);
         self.commit_sealed(shard, &build).await

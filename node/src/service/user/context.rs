@@ -10,7 +10,7 @@ use bailiwick_base::injected_bug;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, ItemId};
 use bailiwick_core::policy::{
-    AgeAssurance, AgeBand, AlgorithmVariant, ApplicableLaw, Consent, Decision, HomeStatus,
+    AgeAssurance, AgeBand, AlgorithmVariant, ApplicablePolicy, Consent, Decision, HomeStatus,
     PersonalizationToggle, ReasonCode, RequestFacts, Service, Signal, SignalSet,
 };
 use bailiwick_node_ranking::recommend::{InterestProfile, PastInteraction, UserHistory};
@@ -18,7 +18,7 @@ use bailiwick_node_users::consent_receipt::{
     ExpectedSubject, ReceiptClaims, ReceiptFreshness, ReceiptKeys,
 };
 use bailiwick_node_users::{
-    ChoicesInForce, Datum, EventKind, KnownUser, ProfileEntry, UserRecord, is_younger,
+    ChoicesInForce, DataOrigin, EventKind, ProfileEntry, UserPrivacyState, UserRecord, is_younger,
 };
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::v1;
@@ -27,7 +27,7 @@ use bailiwick_proto::validate::normalize_text;
 use super::access::LocalUser;
 use crate::service::UserAccess;
 use crate::service::caller::VerifiedCaller;
-use crate::shards::OpenUser;
+use crate::shards::CachedUser;
 
 /// Whether the user's choices could be read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -56,13 +56,13 @@ pub(in crate::service) struct UserContext {
     /// Whether `choices` are the user's own, or a strict fallback.
     pub(in crate::service) consent_source: ConsentSource,
     /// True if the home domain is up, but didn't return the choices in time. A retry may succeed.
-    pub(in crate::service) is_home_late: bool,
+    pub(in crate::service) home_timed_out: bool,
     /// The items that the user has blocked. They are never shown.
     pub(in crate::service) blocked: Vec<ItemId>,
     /// The user's key and shard, if this is the home domain and a replica of the shard answers.
-    pub(in crate::service) at_home: Option<LocalUser>,
+    pub(in crate::service) home_record: Option<LocalUser>,
     /// The user's decrypted records; `None` away from home, and for events.
-    pub(in crate::service) cached_user: Option<Arc<OpenUser>>,
+    pub(in crate::service) cached_user: Option<Arc<CachedUser>>,
     /// A fresh consent receipt; `None` away from home, and for events.
     pub(in crate::service) receipt: Option<String>,
 }
@@ -75,9 +75,9 @@ impl UserContext {
             choices: ChoicesInForce::default(),
             child_age: None,
             home_status: HomeStatus::Reachable,
-            is_home_late: false,
+            home_timed_out: false,
             blocked: Vec::new(),
-            at_home: None,
+            home_record: None,
             cached_user: None,
             receipt: None,
         }
@@ -105,14 +105,14 @@ impl UserContext {
         }
     }
 
-    fn from_home(known: &KnownUser) -> Self {
+    fn from_home(known: &UserPrivacyState) -> Self {
         // It doesn't matter here when the token was issued: a recommendation stores nothing, and events are checked
         // again before they are stored.
-        let mut choices = known.judge(Datum::from_request(None)).choices;
+        let mut choices = known.check_access(DataOrigin::from_request(None)).choices;
         if injected_bug!(StaleConsent) && choices.consent != Consent::None {
             choices.consent = Consent::Granted;
         }
-        Self { choices, child_age: known.child_age(), ..Self::anonymous() }
+        Self { choices, child_age: known.minor_age(), ..Self::anonymous() }
     }
 
     /// Returns the input of the policy decision. Of the caller's age and the stored one, the younger counts.
@@ -161,12 +161,12 @@ impl UserAccess {
         caller: &VerifiedCaller,
         usage: ContextUse<'_>,
         receipt: Option<&str>,
-        law: &ApplicableLaw,
+        policy: &ApplicablePolicy,
     ) -> Result<UserContext, Failure> {
-        if caller.verified.is_none() {
+        if caller.is_anonymous() {
             return Ok(UserContext::anonymous());
         }
-        let Some(home) = &law.home.domain else {
+        let Some(home) = &policy.home.domain else {
             return Ok(UserContext::anonymous());
         };
         if home != self.context.domain() {
@@ -195,7 +195,7 @@ impl UserAccess {
             }
             None => self.context_from_receipt(caller, receipt, home),
         };
-        Ok(UserContext { at_home: Some(user), ..context })
+        Ok(UserContext { home_record: Some(user), ..context })
     }
 
     /// Fetches a visitor's choices from their home domain. If that fails, falls back to the receipt that the app sent.
@@ -209,7 +209,7 @@ impl UserAccess {
             return self.context_from_receipt(caller, receipt, home);
         };
 
-        let is_home_late = if caller.home_unreachable {
+        let home_timed_out = if caller.home_unreachable {
             // The router couldn't reach home. It only counts as down if this node has no link to it either.
             self.remote_domains.has_link(home)
         } else {
@@ -227,7 +227,7 @@ impl UserAccess {
             }
         };
 
-        UserContext { is_home_late, ..self.context_from_receipt(caller, receipt, home) }
+        UserContext { home_timed_out, ..self.context_from_receipt(caller, receipt, home) }
     }
 
     /// Loads the context for a recommendation from this replica. Returns `None` if the replica may be stale.
@@ -286,7 +286,7 @@ impl UserAccess {
             return Ok(None);
         }
 
-        let known = self.update_known_user(caller, user, &self.cached_known_user(user)?).await?;
+        let known = self.update_known_user(caller, user, &self.cached_privacy_state(user)?).await?;
         Ok(Some(UserContext::from_home(&known)))
     }
 
@@ -314,8 +314,8 @@ impl UserAccess {
         &self,
         caller: &VerifiedCaller,
         user: &LocalUser,
-        known: &KnownUser,
-    ) -> Result<KnownUser, Failure> {
+        known: &UserPrivacyState,
+    ) -> Result<UserPrivacyState, Failure> {
         if known.has_records() {
             self.store_token_facts(caller, user, known).await;
         }
@@ -323,8 +323,11 @@ impl UserAccess {
     }
 
     /// Returns a user's decrypted records, which are cached until they change.
-    pub(in crate::service) fn open_user(&self, user: &LocalUser) -> Result<Arc<OpenUser>, Failure> {
-        self.shards.open_users.open_user(&user.shard, &user.key, &self.context.local_domain)
+    pub(in crate::service) fn open_user(
+        &self,
+        user: &LocalUser,
+    ) -> Result<Arc<CachedUser>, Failure> {
+        self.shards.cached_users.open_user(&user.shard, &user.key, &self.context.local_domain)
     }
 
     /// Reads what this domain has stored about a visitor. The records in their home domain are
@@ -332,7 +335,7 @@ impl UserAccess {
     pub(in crate::service) async fn open_visitor_slice(
         &self,
         caller: &VerifiedCaller,
-    ) -> Result<Arc<OpenUser>, Failure> {
+    ) -> Result<Arc<CachedUser>, Failure> {
         let user = self.locate_user(caller).await?;
         self.ensure_fresh(&user).await?;
 
@@ -342,8 +345,8 @@ impl UserAccess {
     }
 
     /// Updates the size of a user's entry in the cache, after a request has added to it.
-    pub(in crate::service) fn recount_bytes(&self, cached_user: &Arc<OpenUser>) {
-        self.shards.open_users.recount_bytes(cached_user);
+    pub(in crate::service) fn recount_bytes(&self, cached_user: &Arc<CachedUser>) {
+        self.shards.cached_users.recount_bytes(cached_user);
     }
 
     /// Returns the shop's settings as this node has last read them.

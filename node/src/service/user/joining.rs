@@ -6,7 +6,7 @@
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_node_users::{CommandTime, UserClaim};
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::store::{ChangeOrigin, MergedRow, Sealed};
+use bailiwick_proto::store::{ChangeOrigin, MergedRecord, Sealed};
 
 use super::access::LocalUser;
 use crate::service::UserAccess;
@@ -33,7 +33,7 @@ pub(in crate::service) enum JoinCause {
         /// True if the guest's token was not marked as a guest's.
         is_unmarked: bool,
         /// The change by which a full account makes room.
-        room: MergedRow,
+        room: MergedRecord,
     },
     /// One id is another spelling of the other.
     Rename,
@@ -47,8 +47,8 @@ impl UserAccess {
         joining: &NamedRows,
         account: &NamedRows,
         cause: JoinCause,
-        asked_at: UnixMillis,
-    ) -> Result<Option<MergedRow>, Failure> {
+        requested_at: UnixMillis,
+    ) -> Result<Option<MergedRecord>, Failure> {
         // A restore to an earlier time undoes what comes from an import.
         let is_rename = matches!(cause, JoinCause::Rename);
         let origin = if is_rename { ChangeOrigin::Import } else { ChangeOrigin::Request };
@@ -59,10 +59,10 @@ impl UserAccess {
         // The choices come first, so no data is ever linked against a refusal of the other id.
         let known = self.read_known(&member)?;
         if is_rename {
-            self.merge_choices(&keeper, UserClaim::FormerId(&known), asked_at).await?;
+            self.merge_choices(&keeper, UserClaim::FormerId(&known), requested_at).await?;
         } else if links.account.is_none() {
-            let claim = UserClaim::NewGuest(&known, asked_at.min(self.context.now()));
-            self.merge_choices(&account.user, claim, asked_at).await?;
+            let claim = UserClaim::NewGuest(&known, requested_at.min(self.context.now()));
+            self.merge_choices(&account.user, claim, requested_at).await?;
         }
         for user in [&member, &keeper] {
             let other = self.find_account(user, self.read_merged(user).await?.account).await?;
@@ -71,13 +71,13 @@ impl UserAccess {
             }
         }
 
-        let mut link = MergedRow {
+        let mut link = MergedRecord {
             account: Some(keeper.key.as_bytes().into()),
             name: joining.find_name_of(&member),
-            ..MergedRow::default()
+            ..MergedRecord::default()
         };
-        let mut list = MergedRow::default();
-        let mut member_time = asked_at;
+        let mut list = MergedRecord::default();
+        let mut member_time = requested_at;
         match cause {
             JoinCause::Login { guest_time, is_unmarked, room } => {
                 link.merged_ms = Some(self.context.now().0);
@@ -88,11 +88,11 @@ impl UserAccess {
             JoinCause::Rename => {
                 link.is_renamed = true;
                 link.replaces_links = true;
-                list.renamed_ms = Some(asked_at.0);
+                list.renamed_ms = Some(requested_at.0);
             }
         }
         list.name = account.find_name_of(&keeper);
-        self.hand_over_guests(&member, &keeper, list.name.clone(), asked_at).await?;
+        self.hand_over_guests(&member, &keeper, list.name.clone(), requested_at).await?;
 
         // The joining id is written before the account, so only one of two accounts gets a guest.
         self.store_link(&member, link.clone(), member_time).await?;
@@ -100,7 +100,7 @@ impl UserAccess {
             return Ok(None);
         }
         list.guests.push(member.key.as_bytes().into());
-        self.store_link(&keeper, list, asked_at).await?;
+        self.store_link(&keeper, list, requested_at).await?;
         Ok(Some(link))
     }
 
@@ -110,19 +110,24 @@ impl UserAccess {
         from: &LocalUser,
         to: &LocalUser,
         name: Option<Sealed>,
-        asked_at: UnixMillis,
+        requested_at: UnixMillis,
     ) -> Result<(), Failure> {
         let keys = self.read_links(from).await?.guests;
         if keys.is_empty() {
             return Ok(());
         }
         let guests = keys.iter().map(|key| key.as_bytes().to_vec()).collect();
-        let list = MergedRow { guests, name, renamed_ms: Some(asked_at.0), ..MergedRow::default() };
-        self.store_link(to, list, asked_at).await?;
-        let link = MergedRow {
+        let list = MergedRecord {
+            guests,
+            name,
+            renamed_ms: Some(requested_at.0),
+            ..MergedRecord::default()
+        };
+        self.store_link(to, list, requested_at).await?;
+        let link = MergedRecord {
             account: Some(to.key.as_bytes().into()),
             replaces_links: true,
-            ..MergedRow::default()
+            ..MergedRecord::default()
         };
         for guest in self.list_guests(from).await? {
             let guest = guest.with_origin(ChangeOrigin::Link);
@@ -135,10 +140,10 @@ impl UserAccess {
     pub(in crate::service) async fn store_link(
         &self,
         LocalUser { key, shard }: &LocalUser,
-        others: MergedRow,
-        asked_at: UnixMillis,
+        others: MergedRecord,
+        requested_at: UnixMillis,
     ) -> Result<(), Failure> {
-        let when = CommandTime { asked_at, proposed_at: self.context.now() };
+        let when = CommandTime { requested_at, proposed_at: self.context.now() };
         let build = || shard.builder.record_merge(shard.group.reader(), key, others.clone(), when);
         self.commit_sealed(shard, &build).await
     }

@@ -19,9 +19,9 @@ use bailiwick_node_users::crypto::UserKey;
 use bailiwick_node_users::read::{
     MergedUsers, list_merged_users, read_last_scan, read_sealed_name,
 };
-use bailiwick_node_users::{KnownUser, UserClaim};
+use bailiwick_node_users::{UserClaim, UserPrivacyState};
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::store::{ChangeOrigin, MergedRow};
+use bailiwick_proto::store::{ChangeOrigin, MergedRecord};
 use bailiwick_raft::types::LogVersion;
 use futures::FutureExt as _;
 
@@ -145,13 +145,14 @@ impl UserAccess {
         from: &LocalUser,
         to: &LocalUser,
     ) -> Result<(), Failure> {
-        let list = MergedRow { guests: vec![user.key.as_bytes().into()], ..MergedRow::default() };
+        let list =
+            MergedRecord { guests: vec![user.key.as_bytes().into()], ..MergedRecord::default() };
         self.store_repair(to, list).await?;
-        let link = MergedRow {
+        let link = MergedRecord {
             account: Some(to.key.as_bytes().into()),
             is_renamed: true,
             replaces_links: true,
-            ..MergedRow::default()
+            ..MergedRecord::default()
         };
         self.store_repair(user, link).await?;
         self.drop_ids(from, &[user.key]).await
@@ -162,23 +163,24 @@ impl UserAccess {
             let mut calls = Vec::new();
             for key in part {
                 let dropped_guest = Some(key.as_bytes().into());
-                calls.push(
-                    self.store_repair(account, MergedRow { dropped_guest, ..MergedRow::default() }),
-                );
+                calls.push(self.store_repair(
+                    account,
+                    MergedRecord { dropped_guest, ..MergedRecord::default() },
+                ));
             }
             join_all(calls).await.into_iter().collect::<Result<(), _>>()?;
         }
         Ok(())
     }
 
-    async fn store_repair(&self, user: &LocalUser, change: MergedRow) -> Result<(), Failure> {
+    async fn store_repair(&self, user: &LocalUser, change: MergedRecord) -> Result<(), Failure> {
         self.store_link(&user.with_origin(ChangeOrigin::Link), change, self.context.now()).await
     }
 
     async fn withdraw_permissions(
         &self,
         user: &LocalUser,
-        known: &KnownUser,
+        known: &UserPrivacyState,
     ) -> Result<(), Failure> {
         let Some(patch) = known.plan_change(&known.merge(UserClaim::FalseLink)?).patch else {
             return Ok(());
@@ -232,7 +234,7 @@ impl UserAccess {
             let account = Some(named.as_bytes().into());
             self.store_repair(
                 user,
-                MergedRow { account, is_renamed: true, ..MergedRow::default() },
+                MergedRecord { account, is_renamed: true, ..MergedRecord::default() },
             )
             .await?;
         }

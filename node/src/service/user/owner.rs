@@ -9,7 +9,7 @@ use bailiwick_base::injected_bug;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, Issuer, Jurisdiction, Subject, UnixMillis};
 use bailiwick_net::VerifiedPeer;
-use bailiwick_node_users::KnownUser;
+use bailiwick_node_users::UserPrivacyState;
 use bailiwick_node_users::crypto::{PersonId, UserKey};
 use bailiwick_node_users::read::{has_records, read_last_home};
 use bailiwick_proto::failure::Failure;
@@ -38,7 +38,7 @@ impl ForeignRows {
 impl LocalUser {
     /// Returns whether slices have keys of their own. After an upgrade, they have once that is finalized.
     pub(in crate::service) fn has_owner(&self) -> bool {
-        self.shard.group.reader().log_version() >= LogVersion::ROW_OWNERS
+        self.shard.group.reader().log_version() >= LogVersion::RECORD_OWNERS
     }
 }
 
@@ -177,12 +177,12 @@ impl UserAccess {
         Some(self.find_owner(&known.facts()?.home)).filter(|home| home != self.context.domain())
     }
 
-    /// Returns the server key of this domain that has named a token's user.
+    /// Returns the API key of this domain that has named a token's user.
     pub(in crate::service) fn find_own_key<'t>(
         &self,
         token: &'t VerifiedToken,
     ) -> Option<&'t KeyUse> {
-        token.server_key.as_ref().filter(|key| {
+        token.api_key.as_ref().filter(|key| {
             key.domain == *self.context.domain() && key.mode != KeyMode::Alone && !key.is_domain()
         })
     }
@@ -213,11 +213,11 @@ impl UserAccess {
         &self,
         token: &VerifiedToken,
         user: &LocalUser,
-        known: &KnownUser,
+        known: &UserPrivacyState,
     ) -> Result<bool, Failure> {
         let here = self.context.domain();
         if !known.has_records() {
-            let minter = token.server_key.as_ref().map(|key| &key.domain).filter(|it| *it != here);
+            let minter = token.api_key.as_ref().map(|key| &key.domain).filter(|it| *it != here);
             let last_home = read_last_home(user.shard.group.reader(), &user.key)?;
             return Ok(minter.zip(last_home.as_ref()).is_none_or(|(minter, home)| minter == home));
         }
@@ -266,13 +266,13 @@ impl UserAccess {
         &self,
         from: &VerifiedPeer,
         token: &str,
-        asked_at: Option<UnixMillis>,
+        requested_at: Option<UnixMillis>,
     ) -> Result<VerifiedCaller, Failure> {
-        let caller = match (self.context.caller_from_token(token), asked_at) {
+        let caller = match (self.context.caller_from_token(token), requested_at) {
             (Err(_), Some(at)) if at.0 > 0 => self.context.caller_from_token_at(token, at)?,
             (verified, _) => verified?,
         };
-        check_access(AccessRule::of_method("Person/Erase"), caller.verified.as_ref())?;
+        check_access(AccessRule::of_method("Person/Erase"), caller.verified_token.as_ref())?;
         self.context.require_policy_lease()?;
         // The owner of a place that has lost its pack still has its users.
         let home = self
@@ -313,7 +313,7 @@ impl UserAccess {
         token: &VerifiedToken,
     ) -> Result<Option<LocalUser>, Failure> {
         let Some(user) = self.locate_released(token).await? else { return Ok(None) };
-        let is_only_released = token.server_key.is_some()
+        let is_only_released = token.api_key.is_some()
             && self.read_new_home(&user)?.is_some()
             && !self.read_known(&user)?.has_left();
         Ok((!is_only_released).then_some(user))

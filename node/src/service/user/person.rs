@@ -10,10 +10,10 @@ use bailiwick_core::policy::{AgeBand, Consent, RequestFacts, Signal, SignalSet, 
 use bailiwick_node_users::crypto::UserKey;
 use bailiwick_node_users::read::{MergedUsers, RecordReader, read_merged_users};
 use bailiwick_node_users::{
-    ChoicesInForce, Datum, KnownUser, StoredRequestFacts, UserClaim, UserReadError,
+    ChoicesInForce, DataOrigin, StoredRequestFacts, UserClaim, UserPrivacyState, UserReadError,
 };
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::store::outbox_row::Message;
+use bailiwick_proto::store::outbox_record::Message;
 use bailiwick_proto::store::{ChangeOrigin, OutboxOutcome};
 use bailiwick_raft::types::LogVersion;
 use futures::FutureExt as _;
@@ -121,7 +121,7 @@ impl UserAccess {
         }
         let known = self.read_known(user)?;
         let merged = known.merge(UserClaim::Token(stated))?;
-        if merged.child_age() == known.child_age() {
+        if merged.minor_age() == known.minor_age() {
             return Ok(());
         }
         self.share_knowledge(user, &merged).boxed().await
@@ -158,7 +158,7 @@ impl UserAccess {
         caller: &VerifiedCaller,
         user: &LocalUser,
     ) -> Result<(u64, u32), Failure> {
-        let deleted = self.delete_history(user, None, Some(self.seal_caller(caller)?)).await?;
+        let deleted = self.delete_history(user, None, Some(self.encrypt_user_id(caller)?)).await?;
         // A merged guest's history has gone to its account.
         let account = self.find_account(user, self.read_links(user).await?.account).await?;
         if let Some((account, _)) = &account {
@@ -174,7 +174,11 @@ impl UserAccess {
         self.share_choices(account).await.map(|()| deleted)
     }
 
-    async fn share_knowledge(&self, user: &LocalUser, known: &KnownUser) -> Result<(), Failure> {
+    async fn share_knowledge(
+        &self,
+        user: &LocalUser,
+        known: &UserPrivacyState,
+    ) -> Result<(), Failure> {
         let named = self.read_links(user).await?.account;
         let Some((account, _)) = self.find_account(user, named).await? else {
             return self.instruct_guests(user, known).await;
@@ -188,7 +192,11 @@ impl UserAccess {
         self.store_shared(&account, UserClaim::Guest(known)).await
     }
 
-    async fn instruct_guests(&self, account: &LocalUser, known: &KnownUser) -> Result<(), Failure> {
+    async fn instruct_guests(
+        &self,
+        account: &LocalUser,
+        known: &UserPrivacyState,
+    ) -> Result<(), Failure> {
         for guests in self.list_guests(account).await?.chunks(CONCURRENT_GUESTS) {
             let calls: Vec<_> =
                 guests.iter().map(|guest| self.instruct_guest(guest, known)).collect();
@@ -197,7 +205,11 @@ impl UserAccess {
         Ok(())
     }
 
-    async fn instruct_guest(&self, guest: &LocalUser, account: &KnownUser) -> Result<(), Failure> {
+    async fn instruct_guest(
+        &self,
+        guest: &LocalUser,
+        account: &UserPrivacyState,
+    ) -> Result<(), Failure> {
         let before = self.read_known(guest)?;
         let after = before.merge(UserClaim::Account(account))?;
         // The history goes before the age is stored. So a second try still finds that age new.
@@ -207,7 +219,7 @@ impl UserAccess {
             let barred = self.list_adult_signals(facts, [&after, account]);
             let record = self.read_record(guest)?;
             // This domain can't see what a slice has.
-            let is_abroad = after.child_age() != before.child_age()
+            let is_abroad = after.minor_age() != before.minor_age()
                 && !record.slices.is_empty()
                 && !injected_bug!(KeepChildSlices);
             let has_behavior = is_abroad || !record.profile.behavior.is_empty();
@@ -224,30 +236,35 @@ impl UserAccess {
     /// Stores the choices and the age after a choice of another id.
     async fn store_shared(&self, user: &LocalUser, claim: UserClaim<'_>) -> Result<(), Failure> {
         // Such a change makes no user, so it need not come before an erasure to be harmless.
-        let asked_at = self.context.now().plus_ms(limits::CLOCK_SKEW_MS_MAX);
+        let requested_at = self.context.now().plus_ms(limits::CLOCK_SKEW_MS_MAX);
         let before = self.read_known(user)?;
         let user = user.with_origin(ChangeOrigin::Link);
-        let after = self.merge_choices(&user, claim, asked_at).await?;
+        let after = self.merge_choices(&user, claim, requested_at).await?;
         if let Some(facts) = after.facts()
             && after.facts() != before.facts()
         {
-            self.store_facts(&user, facts, asked_at).await?;
+            self.store_facts(&user, facts, requested_at).await?;
         }
         Ok(())
     }
 
     /// Returns the signals that the law stores of an adult, but not of this child. `ids` may have a guardian's consent.
-    fn list_adult_signals(&self, facts: &StoredRequestFacts, ids: [&KnownUser; 2]) -> SignalSet {
-        let consents = ids.map(|known| known.judge(Datum::from_request(None)).choices.consent);
+    fn list_adult_signals(
+        &self,
+        facts: &StoredRequestFacts,
+        ids: [&UserPrivacyState; 2],
+    ) -> SignalSet {
+        let consents =
+            ids.map(|known| known.check_access(DataOrigin::from_request(None)).choices.consent);
         let consent = if consents.contains(&Consent::Parental) {
             Consent::Parental
         } else {
             Consent::Granted
         };
         let child = RequestFacts { consent, ..facts.to_request_facts(ChoicesInForce::default()) };
-        let law = self.context.resolve_law(&facts.home, &facts.home);
+        let policy = self.context.resolve_policy(&facts.home, &facts.home);
         let [as_child, as_adult] = [child, RequestFacts { age_band: AgeBand::Adult, ..child }]
-            .map(|facts| decide_with(&law, &facts).trace.storable_signals);
+            .map(|facts| decide_with(&policy, &facts).trace.storable_signals);
         as_adult.difference(as_child)
     }
 
@@ -255,7 +272,7 @@ impl UserAccess {
     async fn read_pair(
         &self,
         key: UserKey,
-    ) -> Result<Option<(LocalUser, [KnownUser; 2])>, Failure> {
+    ) -> Result<Option<(LocalUser, [UserPrivacyState; 2])>, Failure> {
         let guest = self.locate_key(key).await?;
         let Some(account) = self.read_links(&guest).await?.account else { return Ok(None) };
         let account = self.locate_key(account).await?;

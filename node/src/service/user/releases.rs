@@ -12,7 +12,9 @@ use bailiwick_node_users::crypto::UserKey;
 use bailiwick_node_users::read::{has_records, read_forwarding, read_move_notes};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::users_command::Change;
-use bailiwick_proto::store::{ForwardingAddress, ForwardingChange, Sealed, SliceNote, SlicesRow};
+use bailiwick_proto::store::{
+    ForwardingAddress, ForwardingChange, Sealed, SliceNote, SlicesRecord,
+};
 
 use super::access::LocalUser;
 use crate::service::UserAccess;
@@ -178,7 +180,7 @@ impl UserAccess {
     pub(in crate::service) async fn read_move_notes(
         &self,
         user: &LocalUser,
-    ) -> Result<SlicesRow, Failure> {
+    ) -> Result<SlicesRecord, Failure> {
         let LocalUser { key, shard } = user;
         shard.group.read(|rows| read_move_notes(rows, &shard.cipher, key)).await
     }

@@ -58,7 +58,7 @@ impl UserAccess {
         new: &NamedRows,
     ) -> Result<bool, Failure> {
         // An erasure from now on refuses the steps below.
-        let asked_at = self.context.now();
+        let requested_at = self.context.now();
         let is_upgraded = former.user.has_owner() && new.user.has_owner();
         let was_stored = has_traces(former.user.shard.group.reader(), &former.user.key)?;
         if !is_upgraded || !was_stored || injected_bug!(NoRenameLink) {
@@ -78,7 +78,7 @@ impl UserAccess {
         if !(known.has_records() || before.has_records() || is_news) || before.has_left() {
             return Ok(false);
         }
-        let link = match self.join_ids(former, new, JoinCause::Rename, asked_at).await {
+        let link = match self.join_ids(former, new, JoinCause::Rename, requested_at).await {
             // One of the two was erased meanwhile. The next import passes that on.
             Err(failure) if failure.kind == ErrorKind::Stale => None,
             joined => joined?,

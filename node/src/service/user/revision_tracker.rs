@@ -72,7 +72,7 @@ impl RevisionTracker {
         let groups = &self.shards.groups;
         let is_known =
             |group: &GroupId| groups.get(group).is_some() || shards.find(group).is_some();
-        let revision = self.keys.cluster.open_with(TOKEN_GRACE_MS, |keys| {
+        let revision = self.keys.cluster.try_each_key(TOKEN_GRACE_MS, |keys| {
             keys.revisions.verify(text, |group| is_known(group).then(|| self.incarnation()))
         })?;
         if !is_read(&revision.group) {

@@ -17,13 +17,13 @@ use bailiwick_node_users::read::{
     read_moving_profile,
 };
 use bailiwick_node_users::{
-    CountingPolicy, Datum, DatumFate, DatumSource, DeclaredInterests, EventKind, KnownUser,
-    StoredRequestFacts, UserClaim, UserEvent, UserRecord,
+    CountingPolicy, DataDisposition, DataOrigin, DataSource, DeclaredInterests, EventKind,
+    StoredRequestFacts, UserClaim, UserEvent, UserPrivacyState, UserRecord,
 };
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::users_command::Change;
 use bailiwick_proto::store::{
-    ChangeOrigin, DropSlice, EventRow, MovingProfile, ResidentHome, UserRole,
+    ChangeOrigin, DropSlice, EventRecord, MovingProfile, ResidentHome, UserRole,
 };
 use data_encoding::HEXLOWER;
 
@@ -38,7 +38,7 @@ struct SliceCopy<'a> {
     /// The hash of the slice's record before anything was read.
     seen_record: [u8; 32],
     record: UserRecord,
-    receiver: KnownUser,
+    receiver: UserPrivacyState,
 }
 
 fn ask_again(_: Failure) -> Failure {
@@ -218,8 +218,8 @@ impl SliceCopy<'_> {
     }
 
     fn is_wanted(&self, at: UnixMillis) -> bool {
-        self.receiver.judge(Datum { at, source: DatumSource::Transfer }).fate
-            != DatumFate::Forgotten
+        self.receiver.check_access(DataOrigin { at, source: DataSource::Transfer }).disposition
+            != DataDisposition::Forgotten
     }
 
     async fn read_profile(&self) -> Result<MovingProfile, Failure> {
@@ -279,12 +279,12 @@ impl SliceCopy<'_> {
         let mut blocks = Vec::new();
         for block in &self.record.blocked_items {
             let hash = sha256_of(format!("{} {}", block.at.0, block.item).as_bytes());
-            blocks.push(UserEvent::from_record(&EventRow {
+            blocks.push(UserEvent::from_record(&EventRecord {
                 id: format!("moved-{:.32}", HEXLOWER.encode(&hash)),
                 item: block.item.to_string(),
                 kind: EventKind::Block.as_str().into(),
                 at_ms: block.at.0,
-                ..EventRow::default()
+                ..EventRecord::default()
             })?);
         }
         for part in blocks.chunks(limits::EVENTS_MAX) {

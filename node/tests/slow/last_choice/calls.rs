@@ -100,17 +100,17 @@ impl Life<'_> {
             stated_at: call.at,
         };
         let received_at = call.at;
-        let asked_at = call.at;
+        let requested_at = call.at;
         let events = vec![event];
-        let issued_by = Some(call.at);
+        let issued_at_max = Some(call.at);
         let batch = BufferedBatch {
             is_from_backend: false,
             sender_reach: Default::default(),
             name: None,
             user_key: key,
             received_at,
-            asked_at,
-            issued_by,
+            requested_at,
+            issued_at_max,
             request_facts,
             events,
         };

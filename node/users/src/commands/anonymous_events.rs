@@ -5,9 +5,9 @@ use bailiwick_core::ids::{EventId, ItemId, UnixMillis};
 use bailiwick_core::limits::RIGHT_CLOCK_SKEW_MS_MAX;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::store::{
-    AggregateBody, AggregateEvent, AggregateEvents, BasketChange, CensusRow, EventWitness,
-    ExposureChange, OrderLine, OrderRow, RevenueChange, SaltRow, TallyChange, TestStateRow,
-    UsersRefusal,
+    AggregateBody, AggregateEvent, AggregateEvents, BasketChange, CensusRecord, EventWitness,
+    ExposureChange, OrderLine, OrderRecord, RevenueChange, SaltRecord, TallyChange,
+    TestStateRecord, UsersRefusal,
 };
 use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
@@ -224,7 +224,7 @@ fn count_pairs(
     event: &AggregateEvent,
 ) -> Result<(), ApplyError> {
     let key = dedup_hash_key(day, &event.order_mark);
-    let mut lines = batch.get_sealed::<OrderRow>(salt, &key)?.unwrap_or_default().lines;
+    let mut lines = batch.get_sealed::<OrderRecord>(salt, &key)?.unwrap_or_default().lines;
     if lines.len() >= PLAIN_PAIR_LINES_MAX || lines.iter().any(|line| line.item == event.item) {
         return Ok(());
     }
@@ -252,7 +252,7 @@ fn count_pairs(
     let item = event.item.clone();
     let person_mark = event.person_mark.clone();
     lines.push(OrderLine { item, person_mark, kind, kind_mark });
-    batch.put_sealed(salt, key, &OrderRow { format: FORMAT, lines })
+    batch.put_sealed(salt, key, &OrderRecord { format: FORMAT, lines })
 }
 
 /// Decodes the outcome of a command that [`crate::CommandBuilder::record_anonymous_events`] built. The builder
@@ -287,7 +287,7 @@ fn salt_for_day(
     let wrapped =
         change.salt.as_ref().ok_or_else(|| CommandRefusal::malformed("there is no salt"))?;
     let key = UsersRecordKind::Salt.prefix();
-    let stored: Option<SaltRow> = batch.get_plain(&key)?;
+    let stored: Option<SaltRecord> = batch.get_plain(&key)?;
     match &stored {
         Some(row) if row.day > change.day => {
             return Err(CommandRefusal::wrong_salt(format!("day {} is over", change.day)).into());
@@ -301,7 +301,7 @@ fn salt_for_day(
     }
     let salt = batch.cipher.unwrap_salt(change.day, wrapped)?;
     if stored.is_none_or(|row| row.day < change.day) {
-        let row = SaltRow { format: FORMAT, day: change.day, salt: Some(wrapped.clone()) };
+        let row = SaltRecord { format: FORMAT, day: change.day, salt: Some(wrapped.clone()) };
         batch.put_plain(key, &row)?;
     }
     Ok(salt)
@@ -312,9 +312,9 @@ struct OpenBody {
     events: Vec<(AggregateEvent, ItemId)>,
     tallies: Vec<TallyChange>,
     revenue: Vec<RevenueChange>,
-    census: Vec<CensusRow>,
+    census: Vec<CensusRecord>,
     exposures: Vec<ExposureChange>,
-    test_states: Vec<TestStateRow>,
+    test_states: Vec<TestStateRecord>,
     baskets: Option<BasketChange>,
     witness: EventWitness,
 }

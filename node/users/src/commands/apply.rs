@@ -4,8 +4,8 @@ use bailiwick_core::ids::UnixMillis;
 use bailiwick_proto::store::person_body::Change as Body;
 use bailiwick_proto::store::users_command::Change;
 use bailiwick_proto::store::{
-    ChangeOrigin, ConsentChange, ConsentRow, InterestsRow, LinkedEvents, PersonBody, PersonChange,
-    TombstoneRow, UsersCommand, UsersRefusal,
+    ChangeOrigin, ConsentChange, ConsentRecord, InterestsRecord, LinkedEvents, PersonBody,
+    PersonChange, TombstoneRecord, UsersCommand, UsersRefusal,
 };
 use bailiwick_raft::store::machine::{CommandDecodeError, CommandPosition, StateView};
 use bailiwick_raft::types::LogVersion;
@@ -21,11 +21,11 @@ use super::{
 use crate::PurposeSwitches;
 use crate::crypto::{DEFAULT_TENANT, UserKey};
 use crate::records::command_batch::{CommandBatch, CommandWrites};
-use crate::records::consent::{ConsentPatch, ConsentState, DeclaredInterests};
+use crate::records::consent::{ConsentPatch, DeclaredInterests, PrivacyChoices};
 use crate::records::outcome::{ApplyError, CommandOutcome, CommandRefusal};
 use crate::records::record_cipher::RecordCipher;
 use crate::records::schema::{FORMAT, UsersRecordKind};
-use crate::records::tombstone::{ErasureRecord, EventArrival, tombstone_key};
+use crate::records::tombstone::{EventArrival, OpenTombstone, tombstone_key};
 
 /// Decodes a command, and checks that this version supports its format and tenant.
 pub(crate) fn decode_command(bytes: &[u8]) -> Result<UsersCommand, CommandRefusal> {
@@ -136,7 +136,7 @@ fn apply_change(
         Change::Forwarding(change) if version >= LogVersion::CHOICE_RECORD => {
             links::change_forwarding(batch, change)
         }
-        Change::DropSlice(change) if version >= LogVersion::ROW_OWNERS => {
+        Change::DropSlice(change) if version >= LogVersion::RECORD_OWNERS => {
             slices::drop_slice(batch, change, now)
         }
         Change::DeskCase(change) if version >= LogVersion::RIGHTS => {
@@ -179,10 +179,10 @@ pub(super) fn note_refused_key(
     user: &UserKey,
 ) -> Result<(), ApplyError> {
     let key = tombstone_key(user);
-    let Some(tombstone) = batch.get_plain::<TombstoneRow>(&key)? else {
+    let Some(tombstone) = batch.get_plain::<TombstoneRecord>(&key)? else {
         return Ok(());
     };
-    batch.put_plain(key, &TombstoneRow { refused_index: batch.log_index(), ..tombstone })
+    batch.put_plain(key, &TombstoneRecord { refused_index: batch.log_index(), ..tombstone })
 }
 
 /// Decrypts and applies a change of one user's data.
@@ -194,7 +194,7 @@ fn change_user(
 ) -> Result<CommandOutcome, ApplyError> {
     let user = parse_user_key(&change.row_key)?;
     let tombstone = batch.get_plain(&tombstone_key(&user))?;
-    let erasure = ErasureRecord::from_record(batch.cipher, &user, tombstone, now)?;
+    let erasure = OpenTombstone::from_record(batch.cipher, &user, tombstone, now)?;
     erasure.check_epoch(change)?;
 
     let (proposed_key, decrypted) = decrypt_change(batch.cipher, &user, change)?;
@@ -214,13 +214,13 @@ fn change_user(
         return Ok(CommandOutcome::default());
     }
 
-    let asked_at = UnixMillis(change.asked_ms);
+    let requested_at = UnixMillis(change.asked_ms);
     if let Body::Events(events) = &body {
-        let context = ChangeContext { proposed_key, origin, erasure: &erasure, asked_at };
+        let context = ChangeContext { proposed_key, origin, erasure: &erasure, requested_at };
         return record_events(batch, &user, events, context, now);
     }
 
-    erasure.check_not_erased_since(asked_at)?;
+    erasure.check_not_erased_since(requested_at)?;
     let mut writer = UserWriter::open_or_create(batch, &user, proposed_key, origin, None, now)?;
     if !is_staff_reply(&body) {
         writer.note_use(now);
@@ -229,9 +229,13 @@ fn change_user(
     let outcome = match body {
         Body::Consent(change) => put_consent(batch, &mut writer, &change, now)?,
         Body::Interests(interests) => put_interests(batch, &mut writer, interests, now)?,
-        Body::Profile(profile) if version >= LogVersion::CHOICE_RECORD => {
-            transfer::add_profile(batch, &mut writer, profile, erasure.forgotten_at(), now)?
-        }
+        Body::Profile(profile) if version >= LogVersion::CHOICE_RECORD => transfer::add_profile(
+            batch,
+            &mut writer,
+            profile,
+            erasure.history_deleted_until(),
+            now,
+        )?,
         Body::Slice(note) => {
             links::record_slice(batch, &writer, &note)?;
             CommandOutcome::default()
@@ -243,7 +247,7 @@ fn change_user(
         Body::Complaint(complaint) if version >= LogVersion::RIGHTS => {
             cases::record_complaint(batch, &writer, complaint)?
         }
-        Body::ResidentHome(change) if version >= LogVersion::ROW_OWNERS => {
+        Body::ResidentHome(change) if version >= LogVersion::RECORD_OWNERS => {
             slices::correct_home(batch, &mut writer, change)?
         }
         Body::Merged(_) | Body::Complaint(_) | Body::Profile(_) | Body::ResidentHome(_) => {
@@ -275,7 +279,7 @@ pub(super) fn parse_user_key(bytes: &[u8]) -> Result<UserKey, CommandRefusal> {
     bytes
         .try_into()
         .map(UserKey::from_bytes)
-        .map_err(|_| CommandRefusal::malformed("a row key has 32 bytes"))
+        .map_err(|_| CommandRefusal::malformed("a user key has 32 bytes"))
 }
 
 /// Unwraps the command's data key, and decrypts the body with it.
@@ -300,8 +304,8 @@ fn decrypt_change(
 struct ChangeContext<'a> {
     proposed_key: ProposedKey,
     origin: ChangeOrigin,
-    erasure: &'a ErasureRecord,
-    asked_at: UnixMillis,
+    erasure: &'a OpenTombstone,
+    requested_at: UnixMillis,
 }
 
 /// Records the events, except those from before an erasure.
@@ -312,17 +316,18 @@ fn record_events(
     context: ChangeContext<'_>,
     now: UnixMillis,
 ) -> Result<CommandOutcome, ApplyError> {
-    let ChangeContext { proposed_key, origin, erasure, asked_at } = context;
+    let ChangeContext { proposed_key, origin, erasure, requested_at } = context;
     let log_version = batch.log_version();
 
     let parsed = user_events::parse_events(command, log_version, now)?;
     let parsed_count = parsed.len();
-    let arrival = EventArrival { origin, asked_at, log_version };
+    let arrival = EventArrival { origin, requested_at, log_version };
     let events = user_events::without_erased(batch, erasure, parsed, arrival)?;
     let erased = u32::try_from(parsed_count.saturating_sub(events.len())).unwrap_or(u32::MAX);
 
     // Events or facts from before the erasure must not create the user again.
-    let is_late = log_version >= LogVersion::ERASURE_CAUSES && erasure.is_erased_after(asked_at);
+    let is_late =
+        log_version >= LogVersion::ERASURE_CAUSES && erasure.is_erased_after(requested_at);
     if events.is_empty() && (erased > 0 || is_late) {
         return Ok(CommandOutcome { erased, ..CommandOutcome::default() });
     }
@@ -360,16 +365,16 @@ fn put_consent(
     let version = batch.log_version();
     let mut patch = ConsentPatch::from_change(change)?;
     if version < LogVersion::ANSWER_TIMES {
-        patch.merged = None;
+        patch.carried_times = None;
     }
-    if version < LogVersion::ROW_OWNERS {
+    if version < LogVersion::RECORD_OWNERS {
         patch.purposes = PurposeSwitches::default();
     }
 
     let before = match writer.read_consent(batch)? {
-        Some(stored) => ConsentState::from_record(&stored)
+        Some(stored) => PrivacyChoices::from_record(&stored)
             .map_err(|error| CommandRefusal::malformed(error.to_string()))?,
-        None => ConsentState::default(),
+        None => PrivacyChoices::default(),
     };
     let after = before.apply_patch(&patch, batch.log_index(), version, now)?;
     let encoded = encode_consent(&after, version);
@@ -393,7 +398,7 @@ fn put_consent(
 }
 
 /// Encodes the user's choices, without the fields that are newer than the log's version.
-fn encode_consent(state: &ConsentState, version: LogVersion) -> ConsentRow {
+fn encode_consent(state: &PrivacyChoices, version: LogVersion) -> ConsentRecord {
     let mut encoded = state.to_record();
     if version < LogVersion::ANSWER_TIMES {
         encoded.answered_ms.clear();
@@ -404,7 +409,7 @@ fn encode_consent(state: &ConsentState, version: LogVersion) -> ConsentRow {
 fn put_interests(
     batch: &mut CommandBatch<'_, '_>,
     writer: &mut UserWriter,
-    interests: InterestsRow,
+    interests: InterestsRecord,
     now: UnixMillis,
 ) -> Result<CommandOutcome, ApplyError> {
     let validated = DeclaredInterests::from(interests).to_record()?;

@@ -9,8 +9,8 @@ use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::limits::ORDER_LINES_MAX;
 use bailiwick_core::rng::hash_text;
 use bailiwick_proto::store::{
-    AggregateEvent, BasketChange, BasketKeyRow, BasketLine, BasketRow, BuyerOrder, BuyerRow,
-    CounterRow, EventWitness, FormerCounter, JointBuyers, LineageRow,
+    AggregateEvent, BasketChange, BasketKeyRecord, BasketLine, BasketRecord, BuyerOrder,
+    BuyerRecord, CounterRecord, EventWitness, FormerCounter, JointBuyers, LineageRecord,
 };
 use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
@@ -19,7 +19,7 @@ use crate::crypto::DataKey;
 use crate::records::command_batch::CommandBatch;
 use crate::records::counters::{day_of, locate_counter};
 use crate::records::outcome::{ApplyError, skip_damaged};
-use crate::records::schema::{FORMAT, ROW_BYTES_MAX, UsersRecordKind, dedup_hash_key};
+use crate::records::schema::{FORMAT, RECORD_BYTES_MAX, UsersRecordKind, dedup_hash_key};
 
 /// This many pairs of the longest ids fit a record.
 const PAIRS_PER_RECORD: usize = 160;
@@ -45,23 +45,23 @@ impl BasketWriter<'_> {
             return Ok(());
         }
         let basket_key = self.store_key(batch)?;
-        let empty = BasketRow {
+        let empty = BasketRecord {
             format: FORMAT,
             lacks_customer: self.change.lacks_customer,
             divisions: count_divisions(batch)?,
             is_unconfirmed: self.witness == EventWitness::Browser,
             is_shareable: batch.log_version() >= LogVersion::SHARING,
-            ..BasketRow::default()
+            ..BasketRecord::default()
         };
         let buyer_at = dedup_hash_key(self.day, &self.name_record(&self.change.buyer_mark));
-        let mut buyer: BuyerRow = batch.get_sealed(self.salt, &buyer_at)?.unwrap_or_default();
+        let mut buyer: BuyerRecord = batch.get_sealed(self.salt, &buyer_at)?.unwrap_or_default();
         let mut orders = BTreeMap::<_, Vec<_>>::new();
         for purchase in purchases {
             orders.entry(&purchase.order_mark).or_default().push(*purchase);
         }
         for (mark, lines) in orders {
             // A full record has 3,000 lines or more. It bounds what one buyer can cost in a day.
-            if buyer.encoded_len() >= ROW_BYTES_MAX {
+            if buyer.encoded_len() >= RECORD_BYTES_MAX {
                 break;
             }
             let at = UsersRecordKind::Basket.day_key(self.day, &self.name_record(mark));
@@ -72,7 +72,7 @@ impl BasketWriter<'_> {
             }
             batch.put_sealed(&basket_key, at, &basket)?;
         }
-        batch.put_sealed(self.salt, buyer_at, &BuyerRow { format: FORMAT, ..buyer })
+        batch.put_sealed(self.salt, buyer_at, &BuyerRecord { format: FORMAT, ..buyer })
     }
 
     /// A browser has records of its own. So it can neither add to the shop's basket, nor make a line of it a repeat.
@@ -100,7 +100,7 @@ impl BasketWriter<'_> {
             if let Some(item) = UsersRecordKind::Counter.read_name(key) {
                 locate_counter(batch, item)?;
             } else if is_of_orders(key) {
-                if let Some(row) = skip_damaged(batch.get_plain::<CounterRow>(key))?.flatten() {
+                if let Some(row) = skip_damaged(batch.get_plain::<CounterRecord>(key))?.flatten() {
                     let day = day_of(UnixMillis(row.at_ms)).unwrap_or_default().min(self.day);
                     by_day
                         .entry(day)
@@ -114,7 +114,8 @@ impl BasketWriter<'_> {
             let basket_key = self.store_key(batch)?;
             let divisions = count_divisions(batch)?;
             for counters in counters.chunks(PAIRS_PER_RECORD).map(<[FormerCounter]>::to_vec) {
-                let row = BasketRow { format: FORMAT, counters, divisions, ..BasketRow::default() };
+                let row =
+                    BasketRecord { format: FORMAT, counters, divisions, ..BasketRecord::default() };
                 let hash = self.salt.keyed_hash("counters", &[&row.encode_to_vec()]);
                 let name = [&hash[..], &self.day.to_be_bytes()].concat();
                 batch.put_sealed(&basket_key, UsersRecordKind::Basket.day_key(day, &name), &row)?;
@@ -132,7 +133,7 @@ impl BasketWriter<'_> {
             self.change.joint_buyers.chunks(PAIRS_PER_RECORD).map(<[JointBuyers]>::to_vec)
         {
             let basket_key = self.store_key(batch)?;
-            let row = BasketRow { format: FORMAT, joint_buyers, ..BasketRow::default() };
+            let row = BasketRecord { format: FORMAT, joint_buyers, ..BasketRecord::default() };
             let name = self.salt.keyed_hash("joint buyers", &[&row.encode_to_vec()]);
             batch.put_sealed(
                 &basket_key,
@@ -147,19 +148,20 @@ impl BasketWriter<'_> {
     fn store_key(&self, batch: &mut CommandBatch<'_, '_>) -> Result<DataKey, ApplyError> {
         let at = UsersRecordKind::BasketKey.day_key(self.day, &[]);
         if !batch.contains_key(&at) {
-            batch.put_plain(at, &BasketKeyRow { format: FORMAT, key: self.change.key.clone() })?;
+            batch
+                .put_plain(at, &BasketKeyRecord { format: FORMAT, key: self.change.key.clone() })?;
         }
         Ok(self.salt.derive_basket_key())
     }
 }
 
 fn count_divisions(batch: &CommandBatch<'_, '_>) -> Result<u32, ApplyError> {
-    let lineage: Option<LineageRow> = batch.get_plain(&UsersRecordKind::Lineage.prefix())?;
+    let lineage: Option<LineageRecord> = batch.get_plain(&UsersRecordKind::Lineage.prefix())?;
     Ok(lineage.map_or(0, |row| row.former_groups.len() as u32))
 }
 
 /// Adds a purchase to both records. If two short hashes collide, a pair passes for a repeat, which is the safe side.
-fn add_line(basket: &mut BasketRow, buyer: &mut BuyerRow, purchase: &AggregateEvent) {
+fn add_line(basket: &mut BasketRecord, buyer: &mut BuyerRecord, purchase: &AggregateEvent) {
     if basket.lines.iter().any(|line| line.item == purchase.item) {
         return;
     }

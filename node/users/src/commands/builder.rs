@@ -13,8 +13,8 @@ use bailiwick_core::pinned::Pinned;
 use bailiwick_proto::store::person_body::Change as Body;
 use bailiwick_proto::store::users_command::Change;
 use bailiwick_proto::store::{
-    AggregateBody, AggregateEvents, BasketChange, ChangeOrigin, ComplaintRow, ErasePerson,
-    ErasureDelivery, Expire, JointBuyers, LinkedErasure, LinkedEvents, MergedRow, MovingProfile,
+    AggregateBody, AggregateEvents, BasketChange, ChangeOrigin, ComplaintRecord, ErasePerson,
+    ErasureDelivery, Expire, JointBuyers, LinkedErasure, LinkedEvents, MergedRecord, MovingProfile,
     NoteErased, PersonBody, PersonChange, ResetPerson, ResidentHome, RevenueChange, Sealed,
     SharedCommands, SliceNote, UsersCommand, WrappedKey,
 };
@@ -67,14 +67,14 @@ impl CommandBuildError {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CommandTime {
     /// The request time, by the clock of the edge that received the request; 0 if unknown.
-    pub asked_at: UnixMillis,
+    pub requested_at: UnixMillis,
     /// The proposal time, by the clock of the proposing node.
     pub proposed_at: UnixMillis,
 }
 
 impl From<UnixMillis> for CommandTime {
     fn from(now: UnixMillis) -> Self {
-        Self { asked_at: UnixMillis(0), proposed_at: now }
+        Self { requested_at: UnixMillis(0), proposed_at: now }
     }
 }
 
@@ -151,7 +151,7 @@ impl CommandBuilder {
         let change = Body::Consent(patch.validate()?.to_change());
         let mut when = when.into();
         // A move brings choices that are older than its request.
-        when.asked_at = when.asked_at.max(patch.asked_at);
+        when.requested_at = when.requested_at.max(patch.requested_at);
         self.build_user_change(reader, user, change, when)
     }
 
@@ -269,7 +269,7 @@ impl CommandBuilder {
         &self,
         reader: &RecordReader,
         user: &UserKey,
-        others: MergedRow,
+        others: MergedRecord,
         when: CommandTime,
     ) -> Result<Pinned<Bytes>, CommandBuildError> {
         self.build_user_change(reader, user, Body::Merged(others), when)
@@ -280,7 +280,7 @@ impl CommandBuilder {
         &self,
         reader: &RecordReader,
         user: &UserKey,
-        row: ComplaintRow,
+        row: ComplaintRecord,
         when: CommandTime,
     ) -> Result<Pinned<Bytes>, CommandBuildError> {
         self.build_user_change(reader, user, Body::Complaint(row), when)
@@ -294,13 +294,13 @@ impl CommandBuilder {
         erase: &UserErasure,
         when: impl Into<CommandTime>,
     ) -> Result<Pinned<Bytes>, CommandBuildError> {
-        let CommandTime { asked_at, proposed_at: now } = when.into();
+        let CommandTime { requested_at, proposed_at: now } = when.into();
         let hash_key = DataKey::generate(self.entropy.as_ref())?;
         let change = ErasePerson {
             row_key: user.as_bytes().to_vec(),
             receipt: erase.receipt_hash.to_vec(),
             holder: erase.holder_hash.to_vec(),
-            asked_ms: asked_at.0,
+            asked_ms: requested_at.0,
             marks: Some(self.cipher.wrap_dedup_key(user, &hash_key)?),
             learnable: erase.is_trainable,
             is_move: erase.is_move,
@@ -365,13 +365,13 @@ impl CommandBuilder {
         counting: CountingPolicy,
         when: impl Into<CommandTime>,
     ) -> Result<Pinned<Bytes>, CommandBuildError> {
-        let CommandTime { asked_at, proposed_at: now } = when.into();
+        let CommandTime { requested_at, proposed_at: now } = when.into();
         check_events(events)?;
         let erasure = read_erasure_record(reader, &self.cipher, user, now)?;
         let has = |key: &[u8]| reader.get(key).is_ok_and(|row| row.is_some());
         // Replicas need not agree on what a proposer leaves out, so the newest rule holds here.
         let arrival =
-            EventArrival { origin: self.origin, asked_at, log_version: LogVersion::NEWEST };
+            EventArrival { origin: self.origin, requested_at, log_version: LogVersion::NEWEST };
         let is_erased = |event: &UserEvent| erasure.is_past(event, arrival, has);
         // A merged guest is no further person. Its account may be in another group, under another salt.
         // On the day of a rename, the former id may have counted already.
@@ -502,7 +502,7 @@ impl CommandBuilder {
             key: Some(wrapped),
             body: Some(body),
             life: erasure_epoch,
-            asked_ms: when.asked_at.0,
+            asked_ms: when.requested_at.0,
             origin: self.origin.into(),
         };
         Ok(self.encode_command(Change::Person(change), when.proposed_at))

@@ -1,6 +1,6 @@
 //! The cases of the desk. A case is a plain record that outlives an erasure. The text of a complaint is the user's data.
 
-use bailiwick_proto::store::{CaseChange, CaseRow, ComplaintRow};
+use bailiwick_proto::store::{CaseChange, CaseRecord, ComplaintRecord};
 use bailiwick_raft::types::LogVersion;
 
 use super::apply::parse_user_key;
@@ -25,17 +25,17 @@ pub(super) fn record_case(
         return Ok(CommandOutcome::default());
     }
     let has_remarks = batch.log_version() >= LogVersion::OPEN_REQUESTS;
-    let mut new = CaseRow { format: FORMAT, ..change.row.clone().unwrap_or_default() };
+    let mut new = CaseRecord { format: FORMAT, ..change.row.clone().unwrap_or_default() };
     if !has_remarks {
         new.remarks = None;
     }
-    let row = match batch.get_plain::<CaseRow>(&at)? {
+    let row = match batch.get_plain::<CaseRecord>(&at)? {
         None => new,
         Some(answered) if answered.answered_ms.is_some() => answered,
         Some(open) if has_remarks => {
-            CaseRow { received_ms: open.received_ms, due_ms: open.due_ms, ..new }
+            CaseRecord { received_ms: open.received_ms, due_ms: open.due_ms, ..new }
         }
-        Some(open) => CaseRow { answered_ms: new.answered_ms, by: new.by, ..open },
+        Some(open) => CaseRecord { answered_ms: new.answered_ms, by: new.by, ..open },
     };
     batch.put_plain(at, &row).map(|()| CommandOutcome::default())
 }
@@ -44,26 +44,27 @@ pub(super) fn record_case(
 pub(super) fn record_complaint(
     batch: &mut CommandBatch<'_, '_>,
     writer: &UserWriter,
-    change: ComplaintRow,
+    change: ComplaintRecord,
 ) -> Result<CommandOutcome, ApplyError> {
     let prefix = writer.record_key(UsersRecordKind::Complaint);
     let at = UsersRecordKind::Complaint.user_part_key(&writer.user, &change.id);
     let new = change.complaint.unwrap_or_default();
-    let stored = batch.get_sealed::<ComplaintRow>(&writer.key, &at)?.and_then(|row| row.complaint);
+    let stored =
+        batch.get_sealed::<ComplaintRecord>(&writer.key, &at)?.and_then(|row| row.complaint);
     let complaint = match stored {
         Some(mut stored) => {
             stored.answer = stored.answer.or(new.answer);
             stored
         }
         // An answer must not bring back a user who was erased meanwhile.
-        None if new.text.is_empty() => return Err(CommandRefusal::too_late().into()),
+        None if new.text.is_empty() => return Err(CommandRefusal::superseded().into()),
         None if batch.stored_records(&prefix).len() >= COMPLAINTS_MAX => {
             let reason = format!("{COMPLAINTS_MAX} complaints are stored, no more fit");
             return Err(CommandRefusal::limit_exceeded(reason).into());
         }
         None => new,
     };
-    let row = ComplaintRow { format: FORMAT, id: change.id, complaint: Some(complaint) };
+    let row = ComplaintRecord { format: FORMAT, id: change.id, complaint: Some(complaint) };
     batch.put_sealed(&writer.key, at, &row).map(|()| CommandOutcome::default())
 }
 

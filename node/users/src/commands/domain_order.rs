@@ -12,7 +12,7 @@ pub(super) fn append_statement(
 ) -> Result<CommandOutcome, ApplyError> {
     let is_stored = |number| batch.contains_key(&statement_key(number));
     if is_stored(row.number) || !row.number.checked_sub(1).is_none_or(is_stored) {
-        return Err(CommandRefusal::too_late().into());
+        return Err(CommandRefusal::superseded().into());
     }
     batch.put_plain(statement_key(row.number), row).map(|()| CommandOutcome::default())
 }
@@ -24,7 +24,7 @@ pub(super) fn replace_learning(
     let at = UsersRecordKind::Learning.prefix();
     let revision = |row: &HomeLearning| row.learning.as_ref().map(|it| it.home_revision);
     if revision(row) <= batch.get_plain(&at)?.as_ref().and_then(revision) {
-        return Err(CommandRefusal::too_late().into());
+        return Err(CommandRefusal::superseded().into());
     }
     batch.put_plain(at, row).map(|()| CommandOutcome::default())
 }

@@ -6,8 +6,8 @@ use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_core::limits;
 use bailiwick_core::policy::AgeBand;
 use bailiwick_proto::store::{
-    ConsentRow, DecisionFacts, ErasePerson, ErasedLearning, ErasureRow, LinkedErasure, MergedRow,
-    NoteErased, SliceErasure, SlicesRow, TombstoneRow,
+    ConsentRecord, DecisionFacts, ErasePerson, ErasedLearning, ErasureRecord, LinkedErasure,
+    MergedRecord, NoteErased, SliceErasure, SlicesRecord, TombstoneRecord,
 };
 use bailiwick_raft::types::LogVersion;
 
@@ -20,14 +20,14 @@ use crate::crypto::UserKey;
 use crate::is_younger;
 use crate::records::bucket::open_bucket;
 use crate::records::command_batch::CommandBatch;
-use crate::records::consent::ConsentState;
+use crate::records::consent::PrivacyChoices;
 use crate::records::outcome::{
     ApplyError, CommandOutcome, CommandRefusal, RequestTime, skip_damaged,
 };
 use crate::records::record_cipher::RecordCipher;
 use crate::records::schema::{FORMAT, UsersRecordKind, erasure_record_key};
 use crate::records::tombstone::{
-    ErasureRecord, ErasureStamp, PendingTombstone, choices_to_refusals, find_departure,
+    ErasureStamp, OpenTombstone, PendingTombstone, choices_to_refusals, find_departure,
     tombstone_key,
 };
 
@@ -57,7 +57,7 @@ pub(crate) fn apply(
     if batch.contains_key(&receipt) {
         return Ok(CommandOutcome::default());
     }
-    let has_owners = batch.log_version() >= LogVersion::ROW_OWNERS;
+    let has_owners = batch.log_version() >= LogVersion::RECORD_OWNERS;
     if let Some(seen_record) = change.seen_record.as_ref().filter(|_| has_owners) {
         check_unchanged(batch, &user, seen_record)?;
     }
@@ -67,33 +67,34 @@ pub(crate) fn apply(
     // the request time is at most the leader's time plus the allowed clock skew. Without the skew, a leader
     // whose clock is behind would let requests through that this edge received before the erasure.
     let latest = now.plus_ms(limits::CLOCK_SKEW_MS_MAX);
-    let asked_at = if change.asked_ms == 0 { now } else { latest.min(UnixMillis(change.asked_ms)) };
-    let previous = ErasureRecord::from_record(
+    let requested_at =
+        if change.asked_ms == 0 { now } else { latest.min(UnixMillis(change.asked_ms)) };
+    let previous = OpenTombstone::from_record(
         batch.cipher,
         &user,
         batch.get_plain(&tombstone_key(&user))?,
         now,
     )?;
-    let time = RequestTime { stated: UnixMillis(change.asked_ms), lowered: asked_at };
+    let time = RequestTime { stated: UnixMillis(change.asked_ms), lowered: requested_at };
     CommandRefusal::check_request_time(time, |at| previous.check_not_erased_since(at))?;
     let previous = if batch.log_version() >= LogVersion::REPEATED_ERASURES {
         previous
     } else {
-        ErasureRecord::default()
+        OpenTombstone::default()
     };
     let erasure_epoch = batch.log_index();
     let earlier = previous.row().cloned().unwrap_or_default();
-    let stamp = ErasureStamp { asked_at, erased_at: now, erasure_epoch };
+    let stamp = ErasureStamp { requested_at, erased_at: now, erasure_epoch };
     let tombstone = PendingTombstone::new(batch.cipher, &user, previous, stamp, dedup_key)?;
-    let mut row = ErasureRow {
+    let mut row = ErasureRecord {
         format: FORMAT,
-        asked_ms: asked_at.0,
+        asked_ms: requested_at.0,
         erased_ms: now.0,
         log_index: erasure_epoch,
         epoch: dedup_key.epoch,
         holder: change.holder.clone(),
         due_ms: change.due_ms.filter(|_| batch.log_version() >= LogVersion::OPEN_REQUESTS),
-        ..ErasureRow::default()
+        ..ErasureRecord::default()
     };
     let mut opened = UserWriter::open(batch, &user);
     if batch.log_version() >= LogVersion::EXPIRY {
@@ -108,7 +109,7 @@ pub(crate) fn apply(
     if batch.log_version() >= LogVersion::RIGHTS {
         row.found = Some(opened.is_some() || !change.is_unknown);
         if let Some(receipt) = &change.earlier_receipt {
-            let earlier: Option<ErasureRow> = batch.get_plain(&erasure_record_key(receipt))?;
+            let earlier: Option<ErasureRecord> = batch.get_plain(&erasure_record_key(receipt))?;
             row.found_earlier =
                 earlier.is_some_and(|it| it.found != Some(false) || it.found_earlier);
         }
@@ -116,15 +117,15 @@ pub(crate) fn apply(
     let mut left_ms = find_departure(&earlier).map_or(0, |at| at.0);
     let mut refusals = earlier.refusals.clone();
     let mut new_home = earlier.home_domain.clone();
-    let mut tombstone_row = tombstone.row().clone();
+    let mut tombstone_record = tombstone.row().clone();
     if has_owners {
-        keep_remains(batch, opened.as_ref(), change, &earlier, &mut tombstone_row)?;
+        keep_remains(batch, opened.as_ref(), change, &earlier, &mut tombstone_record)?;
     }
     if let Some(writer) = opened {
         let consent = skip_damaged(writer.read_consent(batch))?.flatten();
         left_ms = consent.as_ref().map_or(0, |it| it.left_ms);
         let kept =
-            consent.and_then(|it| choices_to_refusals(&ConsentState::from_record(&it).ok()?));
+            consent.and_then(|it| choices_to_refusals(&PrivacyChoices::from_record(&it).ok()?));
         refusals = kept.map(|it| batch.cipher.seal_kept(&user, &it, erasure_epoch)).transpose()?;
         if !delivery.is_some_and(|it| it.is_binding) {
             CommandRefusal::check_request_time(time, |at| {
@@ -136,7 +137,7 @@ pub(crate) fn apply(
         uncount_and_mark(batch, &writer, &tombstone)?;
     }
     delete_user(batch, &user);
-    let mut tombstone = tombstone_row;
+    let mut tombstone = tombstone_record;
     // A move has handed the refusals over. A copy here would not hear of a later consent.
     if batch.log_version() >= LogVersion::CHOICE_RECORD && !change.is_move {
         tombstone.refusals = refusals;
@@ -146,7 +147,8 @@ pub(crate) fn apply(
         mark_departure(&mut tombstone, change, left_ms);
     }
     if batch.log_version() >= LogVersion::ERASURE_CAUSES {
-        tombstone.wished_ms = Some(if change.is_move { earlier.wished_ms() } else { asked_at.0 });
+        tombstone.wished_ms =
+            Some(if change.is_move { earlier.wished_ms() } else { requested_at.0 });
         if let Some(receipt) = &change.earlier_receipt {
             inherit_open_parts(batch, receipt, &mut row)?;
         }
@@ -172,8 +174,8 @@ fn keep_remains(
     batch: &CommandBatch<'_, '_>,
     writer: Option<&UserWriter>,
     change: &ErasePerson,
-    earlier: &TombstoneRow,
-    tombstone: &mut TombstoneRow,
+    earlier: &TombstoneRecord,
+    tombstone: &mut TombstoneRecord,
 ) -> Result<(), ApplyError> {
     let keeps_choices = change.is_move && !change.is_given_up;
     let Some(writer) = writer else {
@@ -183,10 +185,11 @@ fn keep_remains(
     };
     if keeps_choices {
         let row = skip_damaged(writer.read_consent(batch))?.flatten();
-        let mut state = row.and_then(|it| ConsentState::from_record(&it).ok()).unwrap_or_default();
+        let mut state =
+            row.and_then(|it| PrivacyChoices::from_record(&it).ok()).unwrap_or_default();
         let until = UnixMillis(tombstone.asked_ms.max(tombstone.erased_ms));
         state.earlier.add_entry(state.to_in_force(), until);
-        let row = ConsentRow { earlier: state.earlier.to_rows(), ..ConsentRow::default() };
+        let row = ConsentRecord { earlier: state.earlier.to_rows(), ..ConsentRecord::default() };
         tombstone.earlier = Some(batch.cipher.seal_kept(&writer.user, &row, tombstone.life)?);
     } else if !change.is_move
         && let Some(facts) = skip_damaged(writer.read_facts(batch))?.flatten()
@@ -199,7 +202,7 @@ fn keep_remains(
 }
 
 /// Notes in the tombstone where the user has gone. A departure outlasts later erasures.
-fn mark_departure(tombstone: &mut TombstoneRow, change: &ErasePerson, left_ms: i64) {
+fn mark_departure(tombstone: &mut TombstoneRecord, change: &ErasePerson, left_ms: i64) {
     let is_leaving = change.is_move && change.merged_into.is_none();
     tombstone.left_ms = Some(if is_leaving { tombstone.asked_ms } else { left_ms });
     tombstone.merged_into.clone_from(&change.merged_into);
@@ -210,11 +213,11 @@ fn describe_user(
     batch: &CommandBatch<'_, '_>,
     writer: &UserWriter,
     change: &ErasePerson,
-    row: &mut ErasureRow,
+    row: &mut ErasureRecord,
 ) -> Result<(), ApplyError> {
-    let key_row = batch.get(&writer.record_key(UsersRecordKind::Key));
+    let key_record = batch.get(&writer.record_key(UsersRecordKind::Key));
     row.epoch =
-        row.epoch.max(RecordCipher::decode_wrapped_key(&key_row.unwrap_or_default())?.epoch);
+        row.epoch.max(RecordCipher::decode_wrapped_key(&key_record.unwrap_or_default())?.epoch);
     row.learning = training_exposure(batch, writer, change.learnable)?.into();
     let to_open_slice = |domain| SliceErasure { domain, erased_ms: 0, is_former_home: false };
     row.slices = read_slices(batch, writer)?.domains.into_iter().map(to_open_slice).collect();
@@ -224,7 +227,7 @@ fn describe_user(
     row.role = writer.role().into();
     row.created_ms = writer.head.as_ref().map_or(0, |head| head.created_ms);
     let merged =
-        batch.get_sealed::<MergedRow>(&writer.key, &writer.record_key(UsersRecordKind::Merged));
+        batch.get_sealed::<MergedRecord>(&writer.key, &writer.record_key(UsersRecordKind::Merged));
     row.name = skip_damaged(merged)?.flatten().and_then(|merged| merged.name);
     // The history of a merged guest lives on, so the next model does not lack it.
     if change.merged_into.is_some() {
@@ -238,9 +241,9 @@ fn describe_user(
 fn inherit_open_parts(
     batch: &CommandBatch<'_, '_>,
     earlier_receipt: &[u8],
-    row: &mut ErasureRow,
+    row: &mut ErasureRecord,
 ) -> Result<(), ApplyError> {
-    let earlier: ErasureRow =
+    let earlier: ErasureRecord =
         batch.get_plain(&erasure_record_key(earlier_receipt))?.unwrap_or_default();
     for slice in earlier.slices {
         let is_open = slice.erased_ms == 0 || batch.log_version() >= LogVersion::PERSONS;
@@ -262,10 +265,12 @@ fn inherit_open_parts(
 fn check_no_later_choice(
     batch: &CommandBatch<'_, '_>,
     writer: &UserWriter,
-    asked_at: UnixMillis,
+    requested_at: UnixMillis,
 ) -> Result<(), ApplyError> {
     match skip_damaged(writer.read_consent(batch))?.flatten() {
-        Some(consent) if asked_at.0 < consent.asked_ms => Err(CommandRefusal::too_late().into()),
+        Some(consent) if requested_at.0 < consent.asked_ms => {
+            Err(CommandRefusal::superseded().into())
+        }
         _ => Ok(()),
     }
 }
@@ -287,7 +292,10 @@ fn training_exposure(
     })
 }
 
-fn read_slices(batch: &CommandBatch<'_, '_>, writer: &UserWriter) -> Result<SlicesRow, ApplyError> {
+fn read_slices(
+    batch: &CommandBatch<'_, '_>,
+    writer: &UserWriter,
+) -> Result<SlicesRecord, ApplyError> {
     let row = batch.get_sealed(&writer.key, &writer.record_key(UsersRecordKind::Slices));
     Ok(skip_damaged(row)?.flatten().unwrap_or_default())
 }
@@ -320,7 +328,7 @@ pub(crate) fn record_slice_erasure(
 ) -> Result<CommandOutcome, ApplyError> {
     DomainId::new(change.domain.as_str()).map_err(|e| CommandRefusal::malformed(e.to_string()))?;
     let at = erasure_record_key(&change.receipt);
-    let row: Option<ErasureRow> = batch.get_plain(&at)?;
+    let row: Option<ErasureRecord> = batch.get_plain(&at)?;
     let mut row = row.ok_or_else(|| CommandRefusal::malformed("there is no such erasure"))?;
     if change.awaits_former_home && batch.log_version() >= LogVersion::FORMER_HOMES {
         if row.slices.iter().all(|slice| slice.domain != change.domain) {

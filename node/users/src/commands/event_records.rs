@@ -3,7 +3,7 @@
 use bailiwick_base::injected_bug;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::time::DAY_MS;
-use bailiwick_proto::store::EventRow;
+use bailiwick_proto::store::EventRecord;
 use bailiwick_raft::store::machine::KeyValue;
 
 use super::user_writer::UserWriter;
@@ -32,7 +32,7 @@ pub(super) fn put_event(
         batch.put(item_user_key(writer, event), Vec::new())?;
         count_linked_user(batch, event.item.as_str(), LinkedCount { day, unplayed: 0.0 })?;
     }
-    let row = EventRow { counted_day: counted_at.and_then(day_of), ..event.to_record() };
+    let row = EventRecord { counted_day: counted_at.and_then(day_of), ..event.to_record() };
     batch.put_sealed(&writer.key, event_record_key(&writer.user, &writer.key, &event.id), &row)
 }
 
@@ -86,7 +86,8 @@ pub(super) fn uncount_events(
 ) -> Result<Vec<(UserEvent, Option<u32>)>, ApplyError> {
     let mut found = Vec::new();
     for stored in list_event_records(batch, writer, limit) {
-        let opened = batch.cipher.open_record::<EventRow>(&writer.key, &stored.key, &stored.value);
+        let opened =
+            batch.cipher.open_record::<EventRecord>(&writer.key, &stored.key, &stored.value);
         let row = skip_damaged(opened.map_err(ApplyError::from))?;
         found.extend(
             row.and_then(|row| Some((UserEvent::from_record(&row).ok()?, row.counted_day))),

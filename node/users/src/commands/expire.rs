@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use bailiwick_base::injected_bug;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::PersonalizationToggle;
-use bailiwick_proto::store::{BlocksRow, Expire, ExpireUser, ProfileRow, SaltRow, ScanRow};
+use bailiwick_proto::store::{
+    BlocksRecord, Expire, ExpireUser, ProfileRecord, SaltRecord, ScanRecord,
+};
 use bailiwick_raft::types::LogVersion;
 
 use super::anonymous_events::{EXPIRED_HASHES_MAX, delete_expired_hashes};
@@ -18,7 +20,7 @@ use super::user_writer::{UserWriter, delete_user};
 use crate::crypto::UserKey;
 use crate::records::bucket::key_to_bound;
 use crate::records::command_batch::CommandBatch;
-use crate::records::consent::ConsentState;
+use crate::records::consent::PrivacyChoices;
 use crate::records::counters::{day_of, drop_expired_users};
 use crate::records::departures::note_departure;
 use crate::records::head::RetentionLimits;
@@ -80,12 +82,12 @@ pub(super) fn apply(
         let today = day_of(now).unwrap_or_default();
         let salt = UsersRecordKind::Salt.prefix();
         progress.outcome.is_unfinished |= delete_expired_hashes(batch, today, EXPIRED_HASHES_MAX);
-        if batch.get_plain::<SaltRow>(&salt)?.is_some_and(|row| row.day < today) {
+        if batch.get_plain::<SaltRecord>(&salt)?.is_some_and(|row| row.day < today) {
             batch.delete(salt);
         }
         batch.put_plain(
             UsersRecordKind::Scan.prefix(),
-            &ScanRow {
+            &ScanRecord {
                 format: FORMAT,
                 ended_ms: now.0,
                 holds_until_ms: change.holds_until_ms,
@@ -123,7 +125,7 @@ fn expire_user(
     let is_finished = expire_events(batch, &mut writer, before_ms, progress)?;
     if let Some(head) = &mut writer.head
         && !is_reset
-        && batch.log_version() >= LogVersion::ROW_OWNERS
+        && batch.log_version() >= LogVersion::RECORD_OWNERS
     {
         let undos = progress.deleted.iter().skip(deleted_before).filter(|it| it.undo.is_some());
         head.expired_undo_ms = head.expired_undo_ms.max(undos.map(|undo| undo.at.0).max());
@@ -137,7 +139,7 @@ fn expire_user(
     if is_finished && is_unused {
         batch.delete(writer.record_key(UsersRecordKind::Interests));
         if let Some(head) = &mut writer.head {
-            head.profile = ProfileRow::default();
+            head.profile = ProfileRecord::default();
             head.used_ms = is_reset.then_some(now.0);
         }
         if let Some(head) = writer.head.as_mut()
@@ -205,7 +207,7 @@ pub(super) fn expire_events(
 /// Returns whether the user has a refusal, a switch or a block, or has moved away. What can't be read counts as one.
 fn has_lasting_wishes(batch: &CommandBatch<'_, '_>, writer: &UserWriter, due: &ExpireUser) -> bool {
     let has_links = batch.log_version() >= LogVersion::PERSONS;
-    let is_lasting = |state: ConsentState| {
+    let is_lasting = |state: PrivacyChoices| {
         [state.consent.meaning(), state.sensitive.meaning()].contains(&AnswerMeaning::Refuses)
             || state.toggle != PersonalizationToggle::Unset
             || !state.purposes.name_off().is_empty()
@@ -216,9 +218,9 @@ fn has_lasting_wishes(batch: &CommandBatch<'_, '_>, writer: &UserWriter, due: &E
     let blocks = batch.stored_records(&writer.record_key(UsersRecordKind::Blocks));
     let mut blocks = blocks
         .iter()
-        .map(|row| batch.cipher.open_record::<BlocksRow>(&writer.key, &row.key, &row.value));
+        .map(|row| batch.cipher.open_record::<BlocksRecord>(&writer.key, &row.key, &row.value));
     // Each use of a slice is a use at home too, so the slice has expired by now. Earlier releases keep its note.
-    consent.is_some_and(|row| ConsentState::from_record(row).map_or(true, is_lasting))
+    consent.is_some_and(|row| PrivacyChoices::from_record(row).map_or(true, is_lasting))
         || blocks.any(|row| row.map_or(true, |row| !row.blocks.is_empty()))
         || !has_links && batch.contains_key(&writer.record_key(UsersRecordKind::Slices))
 }

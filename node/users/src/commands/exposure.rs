@@ -1,6 +1,6 @@
 //! Adds to the exposure of creators and of explored items.
 
-use bailiwick_proto::store::{ExposureChange, ExposureRow};
+use bailiwick_proto::store::{ExposureChange, ExposureRecord};
 
 use crate::records::command_batch::CommandBatch;
 use crate::records::outcome::{ApplyError, skip_damaged};
@@ -13,12 +13,12 @@ pub(super) fn add_exposure(
 ) -> Result<(), ApplyError> {
     let mut key = exposure_prefix(change.month, &change.label.clone().unwrap_or_default());
     key.extend(change.subject.to_be_bytes());
-    let stored: ExposureRow = skip_damaged(batch.get_plain(&key))?.flatten().unwrap_or_default();
+    let stored: ExposureRecord = skip_damaged(batch.get_plain(&key))?.flatten().unwrap_or_default();
 
     let mut people = words_to_people(stored.people);
     for bit in &change.people {
         people.add_person((*bit).into());
     }
     let count = stored.count.saturating_add(change.count);
-    batch.put_plain(key, &ExposureRow { format: FORMAT, count, people: people.0.into() })
+    batch.put_plain(key, &ExposureRecord { format: FORMAT, count, people: people.0.into() })
 }

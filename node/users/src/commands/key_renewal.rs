@@ -1,6 +1,6 @@
 //! Gives users new data keys. A thief of a node knows the former ones, and the epoch key that wrapped them.
 
-use bailiwick_proto::store::{KeyRenewal, KeyRow};
+use bailiwick_proto::store::{KeyRecord, KeyRenewal};
 use bailiwick_raft::types::LogVersion;
 
 use super::apply::{note_refused_key, parse_user_key};
@@ -21,19 +21,19 @@ pub(super) fn renew_keys(
     if !renewals.is_empty() && batch.log_version() < LogVersion::NEW_KEYS {
         return Err(CommandRefusal::malformed("new data keys need a later log version").into());
     }
-    let mut sealed_rows = 0;
+    let mut sealed_records = 0;
     let mut is_unfinished = false;
     for renewal in renewals {
         let user = parse_user_key(&renewal.row_key)?;
-        let stored = batch.get_plain::<KeyRow>(&UsersRecordKind::Key.user_record_key(&user));
+        let stored = batch.get_plain::<KeyRecord>(&UsersRecordKind::Key.user_record_key(&user));
         match skip_damaged(stored)?.flatten() {
             Some(row) if row.key == renewal.key => {}
             Some(row) if row.key != renewal.former => note_refused_key(batch, &user)?,
             None => note_refused_key(batch, &user)?,
-            Some(_) if sealed_rows >= SEALED_RECORDS_MAX => is_unfinished = true,
+            Some(_) if sealed_records >= SEALED_RECORDS_MAX => is_unfinished = true,
             Some(row) => {
                 let renewed = batch.try_part(|batch| renew_key(batch, &user, row, renewal))?;
-                sealed_rows += renewed.unwrap_or_default();
+                sealed_records += renewed.unwrap_or_default();
             }
         }
     }
@@ -44,7 +44,7 @@ pub(super) fn renew_keys(
 fn renew_key(
     batch: &mut CommandBatch<'_, '_>,
     user: &UserKey,
-    row: KeyRow,
+    row: KeyRecord,
     renewal: &KeyRenewal,
 ) -> Result<usize, ApplyError> {
     let (Some(former), Some(wrapped)) = (&renewal.former, &renewal.key) else {
@@ -57,14 +57,14 @@ fn renew_key(
         key: &batch.cipher.unwrap_data_key(user, wrapped)?,
     };
     let head = row.head.map(|head| keys.seal_again(batch, &at, &head)).transpose()?;
-    batch.put_plain(at, &KeyRow { format: row.format, key: Some(wrapped.clone()), head })?;
-    let mut sealed_rows = 1;
+    batch.put_plain(at, &KeyRecord { format: row.format, key: Some(wrapped.clone()), head })?;
+    let mut sealed_records = 1;
     for kind in UsersRecordKind::ALL.into_iter().filter(|kind| kind.is_sealed_for_user()) {
         for row in batch.stored_records(&kind.user_record_key(user)) {
             // A damaged record opens with no key, and must not keep the others under the former one.
             skip_damaged(keys.rewrite_record(batch, &row.key, &row.value))?;
-            sealed_rows += 1;
+            sealed_records += 1;
         }
     }
-    Ok(sealed_rows)
+    Ok(sealed_records)
 }

@@ -3,8 +3,8 @@
 use bailiwick_base::injected_bug;
 use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_proto::store::{
-    ChangeOrigin, ForwardingAddress, ForwardingChange, MergedRow, Sealed, SliceNote, SlicesRow,
-    TombstoneRow, UserRole,
+    ChangeOrigin, ForwardingAddress, ForwardingChange, MergedRecord, Sealed, SliceNote,
+    SlicesRecord, TombstoneRecord, UserRole,
 };
 use bailiwick_raft::types::LogVersion;
 
@@ -37,7 +37,7 @@ pub(super) fn record_slice(
         return Err(CommandRefusal::malformed("a slice lies in another domain than home").into());
     }
     let at = writer.record_key(UsersRecordKind::Slices);
-    let mut row: SlicesRow = batch.get_sealed(&writer.key, &at)?.unwrap_or_default();
+    let mut row: SlicesRecord = batch.get_sealed(&writer.key, &at)?.unwrap_or_default();
     row.format = FORMAT;
     if batch.log_version() >= LogVersion::CHECKED_MOVES {
         if !note.former_selves.is_empty() {
@@ -52,8 +52,9 @@ pub(super) fn record_slice(
             row.released_ms = note.released_ms;
         }
     }
-    let is_named =
-        batch.log_version() >= LogVersion::ROW_OWNERS && row.name.is_none() && note.name.is_some();
+    let is_named = batch.log_version() >= LogVersion::RECORD_OWNERS
+        && row.name.is_none()
+        && note.name.is_some();
     if is_named {
         row.name.clone_from(&note.name);
     }
@@ -79,9 +80,9 @@ pub(super) fn name_slices(
     name: &Sealed,
 ) -> Result<(), ApplyError> {
     let at = writer.record_key(UsersRecordKind::Slices);
-    match batch.get_sealed::<SlicesRow>(&writer.key, &at)? {
+    match batch.get_sealed::<SlicesRecord>(&writer.key, &at)? {
         Some(row) if row.name.is_none() => {
-            batch.put_sealed(&writer.key, at, &SlicesRow { name: Some(name.clone()), ..row })
+            batch.put_sealed(&writer.key, at, &SlicesRecord { name: Some(name.clone()), ..row })
         }
         _ => Ok(()),
     }
@@ -93,16 +94,16 @@ pub(super) fn record_return(
     writer: &UserWriter,
 ) -> Result<(), ApplyError> {
     let at = writer.record_key(UsersRecordKind::Slices);
-    if let Some(row) = batch.get_sealed::<SlicesRow>(&writer.key, &at)? {
+    if let Some(row) = batch.get_sealed::<SlicesRecord>(&writer.key, &at)? {
         batch.put_sealed(
             &writer.key,
             at,
-            &SlicesRow { new_home: None, released_ms: None, ..row },
+            &SlicesRecord { new_home: None, released_ms: None, ..row },
         )?;
     }
     let at = tombstone_key(&writer.user);
-    let Some(row) = batch.get_plain::<TombstoneRow>(&at)? else { return Ok(()) };
-    batch.put_plain(at, &TombstoneRow { left_ms: Some(0), ..row })
+    let Some(row) = batch.get_plain::<TombstoneRecord>(&at)? else { return Ok(()) };
+    batch.put_plain(at, &TombstoneRecord { left_ms: Some(0), ..row })
 }
 
 pub(super) fn change_forwarding(
@@ -110,7 +111,8 @@ pub(super) fn change_forwarding(
     change: &ForwardingChange,
 ) -> Result<CommandOutcome, ApplyError> {
     let mut address = change.address.clone();
-    if let Some(address) = address.as_mut().filter(|_| batch.log_version() < LogVersion::ROW_OWNERS)
+    if let Some(address) =
+        address.as_mut().filter(|_| batch.log_version() < LogVersion::RECORD_OWNERS)
     {
         address.home = None;
         address.moved_ms = None;
@@ -127,11 +129,11 @@ fn put_forwarding(
     forwarding: Option<ForwardingAddress>,
 ) -> Result<(), ApplyError> {
     let at = tombstone_key(user);
-    let row: TombstoneRow = batch.get_plain(&at)?.unwrap_or_default();
+    let row: TombstoneRecord = batch.get_plain(&at)?.unwrap_or_default();
     if row.forwarding == forwarding {
         return Ok(());
     }
-    batch.put_plain(at, &TombstoneRow { format: FORMAT, forwarding, ..row })
+    batch.put_plain(at, &TombstoneRecord { format: FORMAT, forwarding, ..row })
 }
 
 /// Adds guests to an account's record, or the account to a guest's. A guest keeps its first account, unless that is renamed. A
@@ -139,17 +141,17 @@ fn put_forwarding(
 pub(super) fn record_merge(
     batch: &mut CommandBatch<'_, '_>,
     writer: &mut UserWriter,
-    others: MergedRow,
+    others: MergedRecord,
     now: UnixMillis,
 ) -> Result<(), ApplyError> {
     let mut keys = others.account.iter().chain(&others.guests);
     keys.try_for_each(|key| parse_user_key(key).map(drop))?;
     let at = writer.record_key(UsersRecordKind::Merged);
-    let mut row: MergedRow = batch.get_sealed(&writer.key, &at)?.unwrap_or_default();
+    let mut row: MergedRecord = batch.get_sealed(&writer.key, &at)?.unwrap_or_default();
     let mut has_news = others.replaces_links;
     if batch.log_version() >= LogVersion::PERSONS {
         row.account = row.account.or(take_merged_into(batch, writer)?);
-        if batch.log_version() >= LogVersion::ROW_OWNERS {
+        if batch.log_version() >= LogVersion::RECORD_OWNERS {
             update_terms(&mut row, &others);
         }
         if batch.log_version() >= LogVersion::CHECKED_LINKS {
@@ -189,7 +191,7 @@ pub(super) fn record_merge(
     row.format = FORMAT;
     row.account = row.account.or(others.account);
     batch.put_sealed(&writer.key, at, &row)?;
-    if has_news && batch.log_version() >= LogVersion::ROW_OWNERS {
+    if has_news && batch.log_version() >= LogVersion::RECORD_OWNERS {
         queue_choices(batch, &writer.user, now)?;
     }
     Ok(())
@@ -198,8 +200,8 @@ pub(super) fn record_merge(
 /// Notes in the head under which id a renamed one counts. Returns whether that has changed.
 fn update_newest_id(
     writer: &mut UserWriter,
-    row: &MergedRow,
-    change: &MergedRow,
+    row: &MergedRecord,
+    change: &MergedRecord,
 ) -> Result<bool, ApplyError> {
     let Some(head) = &mut writer.head else { return Ok(false) };
     let before = head.newest_id;
@@ -217,7 +219,7 @@ fn update_newest_id(
 }
 
 /// Takes the terms of a change that links this user to an account.
-fn update_terms(row: &mut MergedRow, change: &MergedRow) {
+fn update_terms(row: &mut MergedRecord, change: &MergedRecord) {
     if change.replaces_links {
         row.account.clone_from(&change.account);
         row.guests.clear();
@@ -234,7 +236,7 @@ fn take_merged_into(
     writer: &UserWriter,
 ) -> Result<Option<Vec<u8>>, ApplyError> {
     let at = tombstone_key(&writer.user);
-    let mut row: TombstoneRow = batch.get_plain(&at)?.unwrap_or_default();
+    let mut row: TombstoneRecord = batch.get_plain(&at)?.unwrap_or_default();
     let Some(account) = row.merged_into.take() else { return Ok(None) };
     batch.put_plain(at, &row).map(|()| Some(account))
 }

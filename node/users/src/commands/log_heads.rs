@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bailiwick_core::ids::UnixMillis;
-use bailiwick_proto::store::{LogHead, LogHeadRow};
+use bailiwick_proto::store::{LogHead, LogHeadRecord};
 
 use crate::decision_log::folder::{LogExpiry, LogFileName};
 use crate::decision_log::{count_sealed, extend_digest};
@@ -20,10 +20,10 @@ pub(super) fn extend_head(
     let expiry = LogExpiry { now: UnixMillis(0), log_days_max: 0 };
     let promised = LogFileName::parse(&head.file).map_or(0, |name| expiry.find_end(name).0);
     let expires_ms = head.expires_ms.max(promised);
-    let new = || LogHeadRow { format: FORMAT, expires_ms, ..Default::default() };
+    let new = || LogHeadRecord { format: FORMAT, expires_ms, ..Default::default() };
     let mut row = batch.get_plain(&at)?.unwrap_or_else(new);
     if head.file.is_empty() || head.offset != count_sealed(&row) {
-        return Err(CommandRefusal::too_late().into());
+        return Err(CommandRefusal::superseded().into());
     }
     row.lengths.push(head.length);
     row.digest = extend_digest(&row.digest, &head.sha256);
@@ -37,14 +37,15 @@ pub(crate) fn reopen_cut_files(
     lengths: &BTreeMap<String, u64>,
 ) -> Result<(), ApplyError> {
     for stored in batch.stored_records(&log_head_key("")) {
-        let Some(row) = batch.get_plain::<LogHeadRow>(&stored.key)? else { continue };
+        let Some(row) = batch.get_plain::<LogHeadRecord>(&stored.key)? else { continue };
         let length =
             UsersRecordKind::LogHead.read_name(&stored.key).and_then(|file| lengths.get(file));
         let lost = count_sealed(&row).saturating_sub(length.copied().unwrap_or_default());
         if lost > 0 {
             let expires_ms = row.expires_ms;
             let lost_bytes = row.lost_bytes + lost;
-            let row = LogHeadRow { format: FORMAT, expires_ms, lost_bytes, ..Default::default() };
+            let row =
+                LogHeadRecord { format: FORMAT, expires_ms, lost_bytes, ..Default::default() };
             batch.put_plain(stored.key.to_vec(), &row)?;
         }
     }
@@ -57,9 +58,9 @@ pub(super) fn note_expired_head(
     key: &[u8],
 ) -> Result<(), ApplyError> {
     let read_end = |key: &[u8]| {
-        batch.get_plain::<LogHeadRow>(key).map(|row| row.unwrap_or_default().expires_ms)
+        batch.get_plain::<LogHeadRecord>(key).map(|row| row.unwrap_or_default().expires_ms)
     };
     let expires_ms = read_end(key)?.max(read_end(&log_head_key(""))?);
-    let row = LogHeadRow { format: FORMAT, expires_ms, ..Default::default() };
+    let row = LogHeadRecord { format: FORMAT, expires_ms, ..Default::default() };
     batch.put_plain(log_head_key(""), &row)
 }

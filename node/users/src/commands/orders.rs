@@ -8,8 +8,8 @@ use bailiwick_core::limits::ORDER_LINES_MAX;
 use bailiwick_core::policy::SupportFloor;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::store::{
-    AggregateEvent, CounterRow, JointBuyers, LineOutcome, LineState, OrderMarkRow, OrderSpanRow,
-    OrdersChange,
+    AggregateEvent, CounterRecord, JointBuyers, LineOutcome, LineState, OrderMarkRecord,
+    OrderSpanRecord, OrdersChange,
 };
 use bailiwick_raft::types::LogVersion;
 
@@ -28,7 +28,7 @@ pub(super) fn apply(
     let marked_day = day_of(now).unwrap_or_default();
     for line in &change.lines {
         let key = UsersRecordKind::OrderHash.named_key(&line.hash);
-        let new = OrderMarkRow {
+        let new = OrderMarkRecord {
             format: FORMAT,
             day: line.day,
             state: line.state,
@@ -36,10 +36,10 @@ pub(super) fn apply(
             is_renumbered: line.is_renumbered
                 && batch.log_version() >= LogVersion::RENUMBERED_ORDERS,
         };
-        let row = match batch.get_plain::<OrderMarkRow>(&key)? {
+        let row = match batch.get_plain::<OrderMarkRecord>(&key)? {
             Some(_) if new.state() == LineState::Claimed => continue,
             Some(row) if row.state() != LineState::Claimed => {
-                OrderMarkRow { state: row.state.max(line.state), ..row }
+                OrderMarkRecord { state: row.state.max(line.state), ..row }
             }
             _ => new,
         };
@@ -52,14 +52,14 @@ pub(super) fn apply(
             return Err(CommandRefusal::malformed("buyers belong to a counter").into());
         }
         let at_ms = i64::from(marked_day) * DAY_MS;
-        let new = CounterRow { format: FORMAT, at_ms, ..CounterRow::default() };
+        let new = CounterRecord { format: FORMAT, at_ms, ..CounterRecord::default() };
         let key = match UsersRecordKind::Counter.read_name(key) {
             Some(item) => locate_counter(batch, item)?,
             None => key.clone(),
         };
         let row = batch.get_plain(&key)?.unwrap_or(new);
         let joint_people = row.joint_people.max(*people);
-        batch.put_plain(key, &CounterRow { joint_people, ..row })?;
+        batch.put_plain(key, &CounterRecord { joint_people, ..row })?;
     }
     Ok(CommandOutcome::default())
 }
@@ -98,7 +98,7 @@ pub(super) fn mark_sale(
     let state = LineState::Claimed.into();
     batch.put_plain(
         key,
-        &OrderMarkRow { format: FORMAT, day, state, marked_day: day, is_renumbered: false },
+        &OrderMarkRecord { format: FORMAT, day, state, marked_day: day, is_renumbered: false },
     )?;
     Ok(true)
 }
@@ -110,14 +110,14 @@ pub(super) fn note_expired_hash(
 ) -> Result<(), ApplyError> {
     // A browser's claim says nothing about the shop's other orders of that day.
     let stated =
-        batch.get_plain::<OrderMarkRow>(key)?.filter(|row| row.state() != LineState::Claimed);
-    let Some(OrderMarkRow { day, .. }) = stated else { return Ok(()) };
+        batch.get_plain::<OrderMarkRecord>(key)?.filter(|row| row.state() != LineState::Claimed);
+    let Some(OrderMarkRecord { day, .. }) = stated else { return Ok(()) };
     let at = UsersRecordKind::OrderSpan.prefix();
-    let first = OrderSpanRow { format: FORMAT, first_day: day, last_day: day };
+    let first = OrderSpanRecord { format: FORMAT, first_day: day, last_day: day };
     let span = batch.get_plain(&at)?.unwrap_or(first);
     let first_day = span.first_day.min(day);
     let last_day = span.last_day.max(day);
-    batch.put_plain(at, &OrderSpanRow { first_day, last_day, ..span })
+    batch.put_plain(at, &OrderSpanRecord { first_day, last_day, ..span })
 }
 
 /// Counts the different buyers of each item, pair and pair of kinds among the users of one import.

@@ -3,10 +3,10 @@
 
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::AgeBand;
-use bailiwick_proto::store::outbox_row::Message;
+use bailiwick_proto::store::outbox_record::Message;
 use bailiwick_proto::store::{
-    DomainErasure, ErasePerson, ErasureDelivery, ErasureRow, GuestsErasure, OutboxAnswer,
-    OutboxChange, OutboxOutcome, OutboxRow, Sealed, SharedWord, SliceErasure, UserRole,
+    DomainErasure, ErasePerson, ErasureDelivery, ErasureRecord, GuestsErasure, OutboxAnswer,
+    OutboxChange, OutboxOutcome, OutboxRecord, Sealed, SharedWord, SliceErasure, UserRole,
 };
 use bailiwick_raft::types::LogVersion;
 
@@ -21,24 +21,24 @@ use crate::records::record_cipher::decode_record;
 use crate::records::schema::{FORMAT, UsersRecordKind, erasure_record_key, outbox_row_key};
 
 /// Returns the record that brings a user's choices to the person's other ids, and a reset or a child's age to other domains.
-pub fn build_choices_row(user: &UserKey) -> OutboxRow {
+pub fn build_choices_record(user: &UserKey) -> OutboxRecord {
     let message = Some(Message::Word(SharedWord {}));
-    OutboxRow { row_key: user.as_bytes().into(), message, ..OutboxRow::default() }
+    OutboxRecord { row_key: user.as_bytes().into(), message, ..OutboxRecord::default() }
 }
 
 /// Returns the record that brings an erasure to another domain.
-pub fn build_erasure_row(
+pub fn build_erasure_record(
     user: &UserKey,
     name: &Sealed,
     domain: &str,
     erasure: DomainErasure,
-) -> OutboxRow {
-    OutboxRow {
+) -> OutboxRecord {
+    OutboxRecord {
         row_key: user.as_bytes().into(),
         domain: Some(domain.to_owned()),
         name: Some(name.clone()),
         message: Some(Message::Erasure(erasure)),
-        ..OutboxRow::default()
+        ..OutboxRecord::default()
     }
 }
 
@@ -60,15 +60,15 @@ pub(super) fn apply(
 /// A message that waits already keeps its age.
 fn queue_record(
     batch: &mut CommandBatch<'_, '_>,
-    row: OutboxRow,
+    row: OutboxRecord,
     now: UnixMillis,
 ) -> Result<(), ApplyError> {
     let at = outbox_row_key(&row);
-    let waiting = skip_damaged(batch.get_plain::<OutboxRow>(&at))?.flatten();
+    let waiting = skip_damaged(batch.get_plain::<OutboxRecord>(&at))?.flatten();
     let queued_ms = waiting.map_or(now.0, |it| it.queued_ms);
     batch.put_plain(
         at,
-        &OutboxRow { format: FORMAT, queued_ms, log_index: batch.log_index(), ..row },
+        &OutboxRecord { format: FORMAT, queued_ms, log_index: batch.log_index(), ..row },
     )
 }
 
@@ -92,7 +92,7 @@ pub(super) fn queue_choices(
     if batch.log_version() >= LogVersion::OUTBOX
         && batch.contains_key(&UsersRecordKind::Merged.user_record_key(user))
     {
-        queue_record(batch, build_choices_row(user), now)?;
+        queue_record(batch, build_choices_record(user), now)?;
     }
     Ok(())
 }
@@ -103,10 +103,10 @@ pub(super) fn queue_for_holders(
     user: &UserKey,
     now: UnixMillis,
 ) -> Result<(), ApplyError> {
-    if batch.log_version() >= LogVersion::ROW_OWNERS
+    if batch.log_version() >= LogVersion::RECORD_OWNERS
         && batch.contains_key(&UsersRecordKind::Slices.user_record_key(user))
     {
-        queue_record(batch, build_choices_row(user), now)?;
+        queue_record(batch, build_choices_record(user), now)?;
     }
     Ok(())
 }
@@ -125,14 +125,14 @@ pub(super) fn queue_erasure(
     batch: &mut CommandBatch<'_, '_>,
     change: &ErasePerson,
     delivery: &ErasureDelivery,
-    report: &mut ErasureRow,
+    report: &mut ErasureRecord,
 ) -> Result<(), ApplyError> {
     let user = parse_user_key(&change.row_key)?;
     let now = UnixMillis(report.erased_ms);
-    batch.delete(outbox_row_key(&build_choices_row(&user)));
+    batch.delete(outbox_row_key(&build_choices_record(&user)));
     if !change.is_move {
         for row in batch.stored_records(&UsersRecordKind::Outbox.user_record_key(&user)) {
-            if decode_record(&row.value).is_ok_and(|it: OutboxRow| it.has_items) {
+            if decode_record(&row.value).is_ok_and(|it: OutboxRecord| it.has_items) {
                 batch.delete(row.key.to_vec());
             }
         }
@@ -148,14 +148,14 @@ pub(super) fn queue_erasure(
         }));
         queue_record(
             batch,
-            OutboxRow { row_key: change.row_key.clone(), message, ..OutboxRow::default() },
+            OutboxRecord { row_key: change.row_key.clone(), message, ..OutboxRecord::default() },
             now,
         )?;
         report.awaits_guests = true;
     }
     // A new home takes over the slices. Before log version 15, its own slice stood under the key that it has erased.
     if let Some(home) = &delivery.home_domain {
-        let has_own_keys = batch.log_version() >= LogVersion::ROW_OWNERS;
+        let has_own_keys = batch.log_version() >= LogVersion::RECORD_OWNERS;
         report.slices.retain(|slice| !change.is_move && (has_own_keys || slice.domain != *home));
     }
     for domain in &delivery.former_homes {
@@ -176,7 +176,7 @@ pub(super) fn queue_erasure(
             is_former_home: slice.is_former_home,
             is_passed_on: delivery.home_domain.is_some(),
         };
-        queue_record(batch, build_erasure_row(&user, name, &slice.domain, erasure), now)?;
+        queue_record(batch, build_erasure_record(&user, name, &slice.domain, erasure), now)?;
     }
     Ok(())
 }
@@ -189,7 +189,7 @@ fn record_answer(
     if UsersRecordKind::from_key(&answer.key) != Some(UsersRecordKind::Outbox) {
         return Ok(());
     }
-    let row = batch.get_plain::<OutboxRow>(&answer.key)?;
+    let row = batch.get_plain::<OutboxRecord>(&answer.key)?;
     let Some(row) = row.filter(|row| row.log_index == answer.log_index) else { return Ok(()) };
     match &row.message {
         Some(Message::Erasure(erasure)) => update_report(batch, &erasure.receipt, |report| {
@@ -203,14 +203,14 @@ fn record_answer(
         Some(Message::Word(_) | Message::Notice(_) | Message::LateEvents(_)) | None => {}
     }
     if answer.outcome() == OutboxOutcome::Erased {
-        return batch.put_plain(answer.key.clone(), &OutboxRow { awaits_files: true, ..row });
+        return batch.put_plain(answer.key.clone(), &OutboxRecord { awaits_files: true, ..row });
     }
     batch.delete(answer.key.clone());
     Ok(())
 }
 
 fn record_domain_answer(
-    report: &mut ErasureRow,
+    report: &mut ErasureRecord,
     domain: &str,
     outcome: OutboxOutcome,
     now: UnixMillis,
@@ -229,7 +229,7 @@ fn record_domain_answer(
 fn update_report(
     batch: &mut CommandBatch<'_, '_>,
     receipt: &[u8],
-    update: impl FnOnce(&mut ErasureRow),
+    update: impl FnOnce(&mut ErasureRecord),
 ) -> Result<(), ApplyError> {
     let at = erasure_record_key(receipt);
     let Some(mut report) = skip_damaged(batch.get_plain(&at))?.flatten() else { return Ok(()) };

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use bailiwick_core::ids::ItemId;
-use bailiwick_proto::store::ProfileRow;
+use bailiwick_proto::store::ProfileRecord;
 
 use super::user_writer::UserWriter;
 use crate::records::bucket::open_bucket;
@@ -16,7 +16,7 @@ use crate::records::head::UserHead;
 use crate::records::outcome::{ApplyError, skip_damaged};
 
 /// Lists the items that can be the cause of a recommendation. A disliked one can't.
-fn list_history(profile: &ProfileRow) -> BTreeSet<&str> {
+fn list_history(profile: &ProfileRecord) -> BTreeSet<&str> {
     let liked = profile.explicit.iter().filter(|entry| entry.weight > 0.0);
     let entries = liked.chain(&profile.behaviour).chain(&profile.follows);
     entries.map(|entry| &entry.item).chain(&profile.older).map(String::as_str).collect()

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use bailiwick_base::injected_bug;
 use bailiwick_core::ids::UnixMillis;
-use bailiwick_proto::store::{Interaction, ResetPerson, TombstoneRow, UserRole};
+use bailiwick_proto::store::{Interaction, ResetPerson, TombstoneRecord, UserRole};
 use bailiwick_raft::types::LogVersion;
 
 use super::apply::parse_user_key;
@@ -19,7 +19,7 @@ use crate::records::outcome::{ApplyError, CommandOutcome, CommandRefusal};
 use crate::records::profile::{ProfileBuilder, trim_entry};
 use crate::records::schema::UsersRecordKind;
 use crate::records::showings::expire_showings;
-use crate::records::tombstone::{ErasureRecord, PendingTombstone, tombstone_key};
+use crate::records::tombstone::{OpenTombstone, PendingTombstone, tombstone_key};
 
 /// Does the next step of a reset. Only the last one stores its time, so a reset that broke off is done again.
 pub(super) fn apply(
@@ -31,12 +31,12 @@ pub(super) fn apply(
     let dedup_key =
         change.marks.as_ref().ok_or_else(|| CommandRefusal::malformed("there is no key"))?;
     let at = tombstone_key(&user);
-    let previous = ErasureRecord::from_record(batch.cipher, &user, batch.get_plain(&at)?, now)?;
+    let previous = OpenTombstone::from_record(batch.cipher, &user, batch.get_plain(&at)?, now)?;
     let until_ms = change.until_ms.unwrap_or(i64::MAX);
-    if Some(UnixMillis(until_ms)) <= previous.forgotten_at() {
+    if Some(UnixMillis(until_ms)) <= previous.history_deleted_until() {
         return Ok(CommandOutcome::default());
     }
-    let row = TombstoneRow {
+    let row = TombstoneRecord {
         reset_applied_ms: Some(now.0),
         ..previous.row().cloned().unwrap_or_default()
     };
@@ -58,7 +58,7 @@ pub(super) fn apply(
             queue_choices(batch, &user, now)?;
         }
         if let Some(name) = &change.name
-            && batch.log_version() >= LogVersion::ROW_OWNERS
+            && batch.log_version() >= LogVersion::RECORD_OWNERS
         {
             name_slices(batch, &writer, name)?;
         }

@@ -2,7 +2,7 @@
 
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_proto::store::person_body::Change as Body;
-use bailiwick_proto::store::{ChangeOrigin, MergedRow};
+use bailiwick_proto::store::{ChangeOrigin, MergedRecord};
 use bailiwick_raft::types::LogVersion;
 
 use crate::records::profile::trim_entry;
@@ -32,7 +32,7 @@ pub(super) fn keep_wishes(
         }
         // The link by which another id has passed a permission on may be undone.
         (Body::Consent(change), ChangeOrigin::Link) => ConsentPatch::from_change(change)
-            .is_ok_and(|patch| patch.merged.is_some() || patch.without_refusals().is_none()),
+            .is_ok_and(|patch| patch.carried_times.is_some() || patch.without_refusals().is_none()),
         (Body::Merged(link), _) => !is_of_rename(link, origin, log_version),
         (Body::Events(linked), ChangeOrigin::Import) => {
             linked.events.retain(|event| event.kind == EventKind::Block.as_str());
@@ -71,7 +71,7 @@ pub(super) fn keep_wishes(
 }
 
 /// Returns whether a change of links is a step of an import's rename, or rests on an unchecked one.
-fn is_of_rename(link: &MergedRow, origin: ChangeOrigin, log_version: LogVersion) -> bool {
+fn is_of_rename(link: &MergedRecord, origin: ChangeOrigin, log_version: LogVersion) -> bool {
     match origin {
         ChangeOrigin::Import => true,
         // A guest follows its renamed account, or a renamed id begins to count there. A change with both flags only

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use bailiwick_core::hash::sha256_of;
-use bailiwick_proto::store::ShopRow;
+use bailiwick_proto::store::ShopRecord;
 use bailiwick_proto::v1;
 use prost::Message as _;
 
@@ -24,7 +24,7 @@ pub(super) fn replace_shop(
     let change = shop.history.take().and_then(|mut history| history.changes.pop());
     let history = change.map(|change| extend_history(batch, &shop, change)).transpose()?;
     let sha256 = sha256_of(&shop.encode_to_vec());
-    let to_record = |part| ShopRow { format: FORMAT, part: Some(part), sha256: sha256.to_vec() };
+    let to_record = |part| ShopRecord { format: FORMAT, part: Some(part), sha256: sha256.to_vec() };
     batch.delete_prefix(&UsersRecordKind::Shop.prefix());
     batch
         .put_plain(UsersRecordKind::Shop.prefix(), &to_record(shop.select_languages(&|_| false)))?;
@@ -48,12 +48,12 @@ fn extend_history(
     new: &v1::Shop,
     mut change: v1::ShopChange,
 ) -> Result<v1::ShopHistory, ApplyError> {
-    let first = skip_damaged(batch.get_plain::<ShopRow>(&UsersRecordKind::Shop.prefix()))?;
+    let first = skip_damaged(batch.get_plain::<ShopRecord>(&UsersRecordKind::Shop.prefix()))?;
     let mut old = first.flatten().and_then(|row| row.part).unwrap_or_default();
     let mut history = v1::ShopHistory::default();
     for row in batch.stored_records(&UsersRecordKind::Shop.prefix()) {
         // A new shop also mends a damaged one.
-        let Ok(ShopRow { part: Some(part), .. }) = decode_record(&row.value) else { continue };
+        let Ok(ShopRecord { part: Some(part), .. }) = decode_record(&row.value) else { continue };
         old.texts.extend(part.texts);
         history.changes.extend(part.history.unwrap_or_default().changes);
     }

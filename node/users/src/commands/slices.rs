@@ -19,7 +19,7 @@ pub(super) fn check_unchanged(
     seen_record: &[u8],
 ) -> Result<(), CommandRefusal> {
     match batch.get(&UsersRecordKind::Key.user_record_key(user)) {
-        Some(row) if sha256_of(&row) != seen_record => Err(CommandRefusal::too_late()),
+        Some(row) if sha256_of(&row) != seen_record => Err(CommandRefusal::superseded()),
         _ => Ok(()),
     }
 }

@@ -5,7 +5,7 @@ use bailiwick_core::report::{
 };
 use bailiwick_core::rng::CounterRng;
 use bailiwick_proto::store::{
-    CensusRow, ListLabel, RevenueChange, RevenueRow, TallyChange, TallyRow,
+    CensusRecord, ListLabel, RevenueChange, RevenueRecord, TallyChange, TallyRecord,
 };
 use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
@@ -17,9 +17,9 @@ use crate::records::command_batch::CommandBatch;
 use crate::records::outcome::{ApplyError, CommandOutcome, CommandRefusal, skip_damaged};
 use crate::records::schema::UsersRecordKind;
 use crate::records::tally::{
-    ALL_KINDS, ListCells, StoredTally, TallyPeriod, census_key, census_to_row, label_to_cells,
-    label_to_revenue_cells, numbers_to_counts, revenue_to_row, row_to_census, row_to_revenue,
-    tally_key,
+    ALL_KINDS, ListCells, StoredTally, TallyPeriod, census_key, census_to_record, label_to_cells,
+    label_to_revenue_cells, numbers_to_counts, record_to_census, record_to_revenue,
+    revenue_to_record, tally_key,
 };
 
 /// Counts one change in its day's cell, and in its experiment's. In the first, the salt chooses each person's bit, so the
@@ -88,7 +88,7 @@ fn change_tally(
     day: u32,
     change: impl FnOnce(&mut Tally),
 ) -> Result<(), ApplyError> {
-    let stored = skip_damaged(batch.get_plain::<TallyRow>(&key))?.flatten();
+    let stored = skip_damaged(batch.get_plain::<TallyRecord>(&key))?.flatten();
     let mut stored =
         stored.map_or_else(|| StoredTally { days: [day; 2], ..Default::default() }, Into::into);
     stored.days = [stored.days[0].min(day), stored.days[1].max(day)];
@@ -120,11 +120,11 @@ pub(super) fn add_revenue(
         if change.is_refund && stored.is_none() {
             continue;
         }
-        let stored: RevenueRow = stored.unwrap_or_default();
+        let stored: RevenueRecord = stored.unwrap_or_default();
         let buyers = if has_claims { Vec::new() } else { add_buyer(&stored.buyers, change, day) };
-        let mut tally = row_to_revenue(stored);
+        let mut tally = record_to_revenue(stored);
         book_amount(&mut tally, change, bucket, amount);
-        batch.put_plain(key, &RevenueRow { buyers, ..revenue_to_row(tally) })?;
+        batch.put_plain(key, &RevenueRecord { buyers, ..revenue_to_record(tally) })?;
     }
 
     let chance = find_arm_chance(label).filter(|_| batch.log_version() >= LogVersion::FEEDBACK);
@@ -159,14 +159,14 @@ fn add_buyer(stored: &[u64], change: &RevenueChange, day: u32) -> Vec<u64> {
 /// Adds a node's counts to the cells of the census.
 pub(super) fn add_to_census(
     batch: &mut CommandBatch<'_, '_>,
-    cells: &[CensusRow],
+    cells: &[CensusRecord],
 ) -> Result<CommandOutcome, ApplyError> {
-    for (label, mut cell) in cells.iter().cloned().map(row_to_census) {
+    for (label, mut cell) in cells.iter().cloned().map(record_to_census) {
         let key = census_key(label.day, &label);
         if let Some(stored) = skip_damaged(batch.get_plain(&key))?.flatten() {
-            cell.add_cell(&row_to_census(stored).1);
+            cell.add_cell(&record_to_census(stored).1);
         }
-        batch.put_plain(key, &census_to_row(label, cell))?;
+        batch.put_plain(key, &census_to_record(label, cell))?;
     }
     Ok(CommandOutcome::default())
 }

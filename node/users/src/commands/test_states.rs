@@ -1,6 +1,6 @@
 //! Keeps the decisions of A/B tests with a goal. Each node may propose them, so a change is merged with what is stored.
 
-use bailiwick_proto::store::{StoredShare, TestStateRow};
+use bailiwick_proto::store::{StoredShare, TestStateRecord};
 
 use crate::records::command_batch::CommandBatch;
 use crate::records::outcome::{ApplyError, skip_damaged};
@@ -11,14 +11,14 @@ const SHARES_MAX: usize = 120;
 
 pub(super) fn merge_test_state(
     batch: &mut CommandBatch<'_, '_>,
-    change: &TestStateRow,
+    change: &TestStateRecord,
 ) -> Result<(), ApplyError> {
     let key = test_state_key(change.experiment);
     let stored = skip_damaged(batch.get_plain(&key))?.flatten().unwrap_or_default();
     batch.put_plain(key, &merge_records(stored, change))
 }
 
-fn merge_records(mut row: TestStateRow, change: &TestStateRow) -> TestStateRow {
+fn merge_records(mut row: TestStateRecord, change: &TestStateRecord) -> TestStateRecord {
     row.guarded_groups.extend_from_slice(&change.guarded_groups);
     row.guarded_groups.sort_unstable();
     row.guarded_groups.dedup();
@@ -30,7 +30,7 @@ fn merge_records(mut row: TestStateRow, change: &TestStateRow) -> TestStateRow {
         row.shares.sort_by_key(|share| share.at_ms);
         thin_shares(&mut row.shares);
     }
-    TestStateRow { format: FORMAT, experiment: change.experiment, ..row }
+    TestStateRecord { format: FORMAT, experiment: change.experiment, ..row }
 }
 
 /// Drops points where they are densest. The first and the last one stay.
@@ -46,12 +46,12 @@ fn thin_shares(shares: &mut Vec<StoredShare>) {
 mod tests {
     use super::*;
 
-    fn build_change(at_ms: i64, winner: Option<&str>, guarded: &[&str]) -> TestStateRow {
-        TestStateRow {
+    fn build_change(at_ms: i64, winner: Option<&str>, guarded: &[&str]) -> TestStateRecord {
+        TestStateRecord {
             winner: winner.map(str::to_owned),
             guarded_groups: guarded.iter().map(|group| (*group).to_owned()).collect(),
             shares: vec![StoredShare { at_ms, control_share: 500 }],
-            ..TestStateRow::default()
+            ..TestStateRecord::default()
         }
     }
 
@@ -63,14 +63,14 @@ mod tests {
             build_change(3, None, &["EU-ES", "EU-AT"]),
             build_change(4, Some("control"), &[]),
         ];
-        let row = changes.iter().fold(TestStateRow::default(), merge_records);
+        let row = changes.iter().fold(TestStateRecord::default(), merge_records);
         assert_eq!((row.winner(), row.shares.len()), ("main", 2));
         assert_eq!(row.guarded_groups, ["EU-AT", "EU-ES"]);
     }
 
     #[test]
     fn a_long_test_keeps_few_shares_from_its_whole_time() {
-        let mut row = TestStateRow::default();
+        let mut row = TestStateRecord::default();
         for at_ms in 0..5000 {
             row = merge_records(row, &build_change(at_ms, None, &[]));
         }

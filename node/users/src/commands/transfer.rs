@@ -18,11 +18,12 @@ pub(super) fn add_profile(
     batch: &mut CommandBatch<'_, '_>,
     writer: &mut UserWriter,
     mut moving: MovingProfile,
-    forgotten_at: Option<UnixMillis>,
+    history_deleted_until: Option<UnixMillis>,
     now: UnixMillis,
 ) -> Result<CommandOutcome, ApplyError> {
     let undos = StoredUndos::read_all(batch, writer)?;
-    let unheard_ms = forgotten_at.map(|at| at.0).filter(|ms| Some(*ms) > moving.forgotten_ms);
+    let unheard_ms =
+        history_deleted_until.map(|at| at.0).filter(|ms| Some(*ms) > moving.forgotten_ms);
     for part in moving.parts_mut() {
         part.iter().try_for_each(|entry| check_entry(entry).map(drop))?;
         part.retain_mut(|entry| {

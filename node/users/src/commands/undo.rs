@@ -71,7 +71,7 @@ impl StoredUndos {
     /// Returns whether a later undo has taken back all events of this kind and item.
     pub(super) fn covers_event(&self, event: &UserEvent) -> bool {
         let covers = |undo: &UserEvent| {
-            !undo.is_undone() && undo.meant_kind() == event.kind && event.at < undo.at
+            !undo.is_undone() && undo.target_kind() == event.kind && event.at < undo.at
         };
         self.list_undos(event.item.as_str()).iter().any(covers)
     }
@@ -80,12 +80,12 @@ impl StoredUndos {
     pub(super) fn trim_entry(&self, entry: &mut Interaction) -> bool {
         let undos = self.list_undos(&entry.item);
         let own: Vec<_> =
-            undos.iter().filter(|undo| undo.meant_kind().as_str() == entry.kind).collect();
+            undos.iter().filter(|undo| undo.target_kind().as_str() == entry.kind).collect();
         let is_gone = |at_ms| {
             own.iter().any(|undo| at_ms == undo.at.0 || at_ms < undo.at.0 && !undo.is_undone())
         };
         let is_left = own.is_empty() || trim_entry(entry, is_gone);
-        let undone_kinds: EventKindSet = undos.iter().map(UserEvent::meant_kind).collect();
+        let undone_kinds: EventKindSet = undos.iter().map(UserEvent::target_kind).collect();
         if EventKindSet(entry.other_kinds & undone_kinds.0).contains(EventKind::Play) {
             entry.play = None;
         }

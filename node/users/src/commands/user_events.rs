@@ -19,7 +19,7 @@ use crate::records::event::{
 use crate::records::facts::merge_facts;
 use crate::records::outcome::{ApplyError, CommandOutcome, CommandRefusal};
 use crate::records::profile::ProfileBuilder;
-use crate::records::tombstone::{ErasureRecord, EventArrival};
+use crate::records::tombstone::{EventArrival, OpenTombstone};
 
 /// Parses the events of a command. An event's time is capped at the time of the command.
 pub(super) fn parse_events(
@@ -72,7 +72,7 @@ fn first_version_with(reason: &CardReason) -> LogVersion {
 /// hash, so that the group recognizes it if it is sent again.
 pub(super) fn without_erased(
     batch: &mut CommandBatch<'_, '_>,
-    erasure: &ErasureRecord,
+    erasure: &OpenTombstone,
     events: Vec<UserEvent>,
     arrival: EventArrival,
 ) -> Result<Vec<UserEvent>, ApplyError> {
@@ -116,7 +116,7 @@ fn read_last_blocks(
     }
 
     let mut instructions =
-        writer.select_events(batch, |event| event.meant_kind().is_instruction())?;
+        writer.select_events(batch, |event| event.target_kind().is_instruction())?;
     instructions.sort_by_key(|event| event.at);
     Ok(instructions.into_iter().map(|event| (event.item, event.at)).collect())
 }
@@ -149,7 +149,7 @@ impl LaterChanges {
 
         // An expired undo no longer says which events it took back, but all events of its time have expired with it.
         let is_expired = self.expired_undo_ms.is_some_and(|undo_ms| event.at.0 <= undo_ms);
-        if is_expired && !event.meant_kind().is_instruction() {
+        if is_expired && !event.target_kind().is_instruction() {
             return true;
         }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use bailiwick_core::ids::ItemId;
-use bailiwick_proto::store::{BucketRow, ChangeOrigin, LineOutcome};
+use bailiwick_proto::store::{BucketRecord, ChangeOrigin, LineOutcome};
 
 use super::user_writer::UserWriter;
 use crate::records::bucket::unpack;
@@ -33,7 +33,8 @@ impl UserOrders {
         }
         for row in writer.list_buckets(batch, 0, usize::MAX) {
             // A damaged bucket must not keep all later orders out.
-            let opened = batch.cipher.open_record::<BucketRow>(&writer.key, &row.key, &row.value);
+            let opened =
+                batch.cipher.open_record::<BucketRecord>(&writer.key, &row.key, &row.value);
             let Some(bucket) = skip_damaged(opened.map_err(ApplyError::from))? else { continue };
             orders.lines.extend(&bucket.order_lines);
             if writer.origin == ChangeOrigin::Request && !bucket.order_lines.is_empty() {

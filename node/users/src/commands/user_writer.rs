@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bailiwick_core::ids::{EventId, UnixMillis};
 use bailiwick_proto::store::{
-    ChangeOrigin, ConsentRow, DecisionFacts, FactsRow, Interaction, KeyRow, ProfileRow,
-    TombstoneRow, UserRole, WrappedKey,
+    ChangeOrigin, ConsentRecord, DecisionFacts, FactsRecord, Interaction, KeyRecord, ProfileRecord,
+    TombstoneRecord, UserRole, WrappedKey,
 };
 use bailiwick_raft::store::machine::KeyValue;
 use bailiwick_raft::types::LogVersion;
@@ -20,7 +20,7 @@ use crate::BEFORE_ANY_CHOICE;
 use crate::crypto::{DataKey, UserKey};
 use crate::records::bucket::{bucket_key, hash_to_bound, key_to_bound, open_bucket, split_bucket};
 use crate::records::command_batch::CommandBatch;
-use crate::records::consent::ConsentState;
+use crate::records::consent::PrivacyChoices;
 use crate::records::counters::{LinkedCount, count_linked_user, day_of, uncount_user};
 use crate::records::departures::note_departure;
 use crate::records::event::{UserEvent, event_record_key, hash_event_id};
@@ -98,11 +98,11 @@ impl UserWriter {
         user: &UserKey,
         items: Option<BTreeSet<String>>,
     ) -> Result<Option<Self>, ApplyError> {
-        let Some(row) = batch.get(&UsersRecordKind::Key.user_record_key(user)) else {
+        let Some(record) = batch.get(&UsersRecordKind::Key.user_record_key(user)) else {
             return Ok(None);
         };
         let (wrapped_key, key, mut head) =
-            batch.cipher.open_key_record(user, &row, HeadDetail::Counts)?;
+            batch.cipher.open_key_record(user, &record, HeadDetail::Counts)?;
         let mut writer = Self::new(user, key, wrapped_key);
 
         if let Some(head) = &mut head
@@ -123,8 +123,8 @@ impl UserWriter {
         batch: &CommandBatch<'_, '_>,
         user: &UserKey,
     ) -> Result<Self, ApplyError> {
-        let row = batch.get(&UsersRecordKind::Key.user_record_key(user));
-        let wrapped_key = RecordCipher::decode_wrapped_key(&row.unwrap_or_default())?;
+        let record = batch.get(&UsersRecordKind::Key.user_record_key(user));
+        let wrapped_key = RecordCipher::decode_wrapped_key(&record.unwrap_or_default())?;
         let key = batch.cipher.unwrap_data_key(user, &wrapped_key)?;
         Ok(Self::new(user, key, wrapped_key))
     }
@@ -150,7 +150,7 @@ impl UserWriter {
         // Only facts without a time tell of an import by an earlier release, and the next token replaces them.
         let was_imported = |head: &UserHead| {
             head.facts.as_ref().is_some_and(|facts| facts.stated_ms == 0)
-                && head.consent.as_ref().is_none_or(|row| row.asked_ms <= BEFORE_ANY_CHOICE.0)
+                && head.consent.as_ref().is_none_or(|record| record.asked_ms <= BEFORE_ANY_CHOICE.0)
         };
         let is_imported =
             origin == ChangeOrigin::Import || writer.head.as_ref().is_some_and(was_imported);
@@ -173,9 +173,9 @@ impl UserWriter {
         {
             // New records end neither a departure nor a refusal. From now on, only the head has the refusals.
             let at = tombstone_key(user);
-            let mut tombstone: TombstoneRow = batch.get_plain(&at)?.unwrap_or_default();
+            let mut tombstone: TombstoneRecord = batch.get_plain(&at)?.unwrap_or_default();
             let choices = tombstone_to_choices(batch.cipher, user, &tombstone)?;
-            head.consent = (choices != ConsentState::default()).then(|| choices.to_record());
+            head.consent = (choices != PrivacyChoices::default()).then(|| choices.to_record());
             head.facts = batch.cipher.open_kept(user, tombstone.facts.as_ref())?;
             let kept = [&mut tombstone.refusals, &mut tombstone.facts, &mut tombstone.earlier];
             if kept.map(Option::take).iter().any(Option::is_some) {
@@ -184,8 +184,8 @@ impl UserWriter {
             head.created_ms = now.0;
         }
         let new = Self { head, ..Self::new(user, key, wrapped_key) };
-        let row = KeyRow { format: FORMAT, key: Some(new.wrapped_key.clone()), head: None };
-        batch.put_plain(new.record_key(UsersRecordKind::Key), &row).map(|()| new)
+        let record = KeyRecord { format: FORMAT, key: Some(new.wrapped_key.clone()), head: None };
+        batch.put_plain(new.record_key(UsersRecordKind::Key), &record).map(|()| new)
     }
 
     pub(super) fn record_key(&self, kind: UsersRecordKind) -> Vec<u8> {
@@ -205,7 +205,7 @@ impl UserWriter {
             let profile = self.read_profile(batch)?.unwrap_or_default();
             let mut head =
                 UserHead { consent, facts, profile, has_event_rows: true, ..UserHead::default() };
-            let chosen_ms = head.consent.as_ref().map(|row| row.changed_ms);
+            let chosen_ms = head.consent.as_ref().map(|record| record.changed_ms);
             head.used_ms =
                 head.entries().map(|entry| entry.at_ms).chain(chosen_ms).max().or(Some(now.0));
             self.head = Some(head);
@@ -258,7 +258,7 @@ impl UserWriter {
     pub(super) fn read_consent(
         &self,
         batch: &CommandBatch<'_, '_>,
-    ) -> Result<Option<ConsentRow>, ApplyError> {
+    ) -> Result<Option<ConsentRecord>, ApplyError> {
         match &self.head {
             Some(head) => Ok(head.consent.clone()),
             None => batch.get_sealed(&self.key, &self.record_key(UsersRecordKind::Consent)),
@@ -268,11 +268,13 @@ impl UserWriter {
     pub(super) fn put_consent(
         &mut self,
         batch: &mut CommandBatch<'_, '_>,
-        row: ConsentRow,
+        record: ConsentRecord,
     ) -> Result<(), ApplyError> {
         match &mut self.head {
-            Some(head) => head.consent = Some(row),
-            None => batch.put_sealed(&self.key, self.record_key(UsersRecordKind::Consent), &row)?,
+            Some(head) => head.consent = Some(record),
+            None => {
+                batch.put_sealed(&self.key, self.record_key(UsersRecordKind::Consent), &record)?
+            }
         }
         Ok(())
     }
@@ -285,7 +287,7 @@ impl UserWriter {
             Some(head) => Ok(head.facts.clone()),
             None => Ok(batch
                 .get_sealed(&self.key, &self.record_key(UsersRecordKind::Facts))?
-                .and_then(|row: FactsRow| row.facts)),
+                .and_then(|record: FactsRecord| record.facts)),
         }
     }
 
@@ -299,7 +301,7 @@ impl UserWriter {
             None => batch.put_sealed(
                 &self.key,
                 self.record_key(UsersRecordKind::Facts),
-                &FactsRow { format: FORMAT, facts },
+                &FactsRecord { format: FORMAT, facts },
             )?,
         }
         Ok(())
@@ -308,7 +310,7 @@ impl UserWriter {
     pub(super) fn read_profile(
         &self,
         batch: &CommandBatch<'_, '_>,
-    ) -> Result<Option<ProfileRow>, ApplyError> {
+    ) -> Result<Option<ProfileRecord>, ApplyError> {
         match &self.head {
             Some(head) => Ok(Some(head.profile.clone())),
             None => batch.get_sealed(&self.key, &self.record_key(UsersRecordKind::Profile)),
@@ -318,11 +320,13 @@ impl UserWriter {
     pub(super) fn put_profile(
         &mut self,
         batch: &mut CommandBatch<'_, '_>,
-        row: ProfileRow,
+        record: ProfileRecord,
     ) -> Result<(), ApplyError> {
         match &mut self.head {
-            Some(head) => head.profile = row,
-            None => batch.put_sealed(&self.key, self.record_key(UsersRecordKind::Profile), &row)?,
+            Some(head) => head.profile = record,
+            None => {
+                batch.put_sealed(&self.key, self.record_key(UsersRecordKind::Profile), &record)?
+            }
         }
         Ok(())
     }
@@ -347,12 +351,12 @@ impl UserWriter {
     pub(super) fn open_bucket(
         &mut self,
         batch: &CommandBatch<'_, '_>,
-        row: &KeyValue,
+        record: &KeyValue,
     ) -> Result<&mut OpenBucket, ApplyError> {
-        Ok(match self.buckets.entry(key_to_bound(&row.key)) {
+        Ok(match self.buckets.entry(key_to_bound(&record.key)) {
             Entry::Occupied(open) => open.into_mut(),
             Entry::Vacant(place) => {
-                let events = open_bucket(batch.cipher, &self.key, &row.key, &row.value)?;
+                let events = open_bucket(batch.cipher, &self.key, &record.key, &record.value)?;
                 place.insert(OpenBucket { events, is_changed: false })
             }
         })
@@ -364,7 +368,7 @@ impl UserWriter {
         id: &EventId,
     ) -> Result<&mut OpenBucket, ApplyError> {
         match self.list_buckets(batch, hash_to_bound(&hash_event_id(&self.key, id)), 1).first() {
-            Some(row) => self.open_bucket(batch, row),
+            Some(record) => self.open_bucket(batch, record),
             None => Ok(self.buckets.entry(u64::MAX).or_default()),
         }
     }
@@ -376,10 +380,10 @@ impl UserWriter {
         is_wanted: impl Fn(&UserEvent) -> bool,
     ) -> Result<Vec<UserEvent>, ApplyError> {
         let mut found = Vec::new();
-        for row in self.list_buckets(batch, 0, usize::MAX) {
-            if !self.buckets.contains_key(&key_to_bound(&row.key)) {
+        for record in self.list_buckets(batch, 0, usize::MAX) {
+            if !self.buckets.contains_key(&key_to_bound(&record.key)) {
                 found.extend(
-                    open_bucket(batch.cipher, &self.key, &row.key, &row.value)?
+                    open_bucket(batch.cipher, &self.key, &record.key, &record.value)?
                         .into_iter()
                         .filter(&is_wanted),
                 );
@@ -421,11 +425,11 @@ impl UserWriter {
         event: &UserEvent,
         counted_at: Option<UnixMillis>,
     ) -> Result<(), ApplyError> {
-        let is_counted_by_row = |writer: &Self| {
+        let is_counted_by_record = |writer: &Self| {
             writer.has_event_rows()
                 && batch.contains_key(&event_records::item_user_key(writer, event))
         };
-        let is_counted = counted_at.is_some() && event.is_positive() && !is_counted_by_row(self);
+        let is_counted = counted_at.is_some() && event.is_positive() && !is_counted_by_record(self);
         let counted_at = if is_counted { counted_at } else { None };
         let Some(head) = &mut self.head else {
             return event_records::put_event(batch, self, event, counted_at);
@@ -498,9 +502,9 @@ impl UserWriter {
     fn write_buckets(&self, batch: &mut CommandBatch<'_, '_>) -> Result<(), ApplyError> {
         for (bound, bucket) in self.buckets.iter().filter(|(_, bucket)| bucket.is_changed) {
             batch.delete(bucket_key(&self.user, *bound));
-            for (bound, row) in split_bucket(&self.key, *bound, &bucket.events) {
-                if !row.kinds.is_empty() {
-                    batch.put_sealed(&self.key, bucket_key(&self.user, bound), &row)?;
+            for (bound, record) in split_bucket(&self.key, *bound, &bucket.events) {
+                if !record.kinds.is_empty() {
+                    batch.put_sealed(&self.key, bucket_key(&self.user, bound), &record)?;
                 }
             }
         }
@@ -545,7 +549,7 @@ impl UserWriter {
 
         let at = self.record_key(UsersRecordKind::Key);
         let sealed = batch.seal(&self.key, &at, &head.to_record())?;
-        let record = KeyRow { format: FORMAT, key: Some(self.wrapped_key), head: Some(sealed) };
+        let record = KeyRecord { format: FORMAT, key: Some(self.wrapped_key), head: Some(sealed) };
         batch.put_plain(at, &record)
     }
 

@@ -1,7 +1,7 @@
 //! Tests of receipts: what they grant, what they restrict, and who may sign them.
 
 use super::*;
-use crate::ConsentState;
+use crate::PrivacyChoices;
 use crate::crypto::keys::receipt_public_key;
 
 const ISSUED: UnixMillis = UnixMillis(1_800_000_000_000);
@@ -11,7 +11,7 @@ fn domain(text: &str) -> DomainId {
     text.parse().unwrap()
 }
 
-fn adult_with(state: &ConsentState) -> ReceiptFacts {
+fn adult_with(state: &PrivacyChoices) -> ReceiptFacts {
     ReceiptFacts { choices: state.to_in_force(), revision: state.revision, child_age: None }
 }
 
@@ -30,15 +30,15 @@ fn keys() -> ReceiptKeys {
     )
 }
 
-fn state(consent: &str, sensitive: &str, toggle: &str) -> ConsentState {
-    ConsentState {
+fn state(consent: &str, sensitive: &str, toggle: &str) -> PrivacyChoices {
+    PrivacyChoices {
         consent: consent.parse().unwrap(),
         sensitive: sensitive.parse().unwrap(),
         toggle: toggle.parse().unwrap(),
         revision: 7,
         changed_at: ISSUED,
-        asked_at: ISSUED,
-        ..ConsentState::default()
+        requested_at: ISSUED,
+        ..PrivacyChoices::default()
     }
 }
 

@@ -140,12 +140,12 @@ impl DataKey {
     /// nothing new. An accidental repeat has a probability of 2^-96 for each pair, as with random nonces.
     pub fn seal_record(
         &self,
-        row_nonce: RowNonce,
+        record_nonce: RowNonce,
         context: &SealContext,
         plain: &[u8],
     ) -> Result<Sealed, SealError> {
-        let index = row_nonce.log_index.to_be_bytes();
-        let number = row_nonce.write_number.to_be_bytes();
+        let index = record_nonce.log_index.to_be_bytes();
+        let number = record_nonce.write_number.to_be_bytes();
         let nonce_key = self.sub_keys.nonces.get_or_init(|| self.secret.derive_key("row nonce"));
         let mac = nonce_key.compute_mac(&[&index, &number, &context.0, plain]);
         let mut nonce = [0; NONCE_LEN];
@@ -223,7 +223,7 @@ mod tests {
         text.parse().unwrap()
     }
 
-    fn sealed_row(key: &DataKey) -> Sealed {
+    fn sealed_record(key: &DataKey) -> Sealed {
         let nonce = RowNonce { log_index: 7, write_number: 0 };
         key.seal_record(
             nonce,
@@ -235,7 +235,7 @@ mod tests {
 
     /// Tries to open a record with `key`, `at_group` and `at_key`. It was sealed for the key `palice` of `users-eu-0`.
     fn check(key: u8, at_group: &str, at_key: &[u8], opens: bool) {
-        let sealed = sealed_row(&DataKey::from_secret(SecretKey::new([1; 32])));
+        let sealed = sealed_record(&DataKey::from_secret(SecretKey::new([1; 32])));
         let found = DataKey::from_secret(SecretKey::new([key; 32]))
             .open_record(&SealContext::for_row(&group(at_group), at_key), &sealed);
         assert_eq!(found.is_ok(), opens, "{key} {at_group} {at_key:?}");
@@ -253,7 +253,7 @@ mod tests {
     #[test]
     fn a_row_is_the_same_on_every_replica_and_another_at_every_moment() {
         let key = DataKey::from_secret(SecretKey::new([1; 32]));
-        assert_eq!(sealed_row(&key), sealed_row(&key));
+        assert_eq!(sealed_record(&key), sealed_record(&key));
         let context = SealContext::for_row(&group("users-eu-0"), b"palice");
         let at = |log_index, write_number| {
             key.seal_record(RowNonce { log_index, write_number }, &context, b"likes jazz").unwrap()
@@ -276,6 +276,6 @@ mod tests {
     fn a_row_is_not_a_body() {
         let key = DataKey::from_secret(SecretKey::new([1; 32]));
         let context = SealContext::for_row(&group("users-eu-0"), b"palice");
-        assert!(key.open_body(&context, &sealed_row(&key)).is_err());
+        assert!(key.open_body(&context, &sealed_record(&key)).is_err());
     }
 }

@@ -72,7 +72,7 @@ pub enum SealError {
     )]
     WrongEpochKey { epoch: u32 },
     /// The value was sealed with another key or for another context, or it is damaged.
-    #[error("{what} can't be opened: it was sealed elsewhere, with another key, or is damaged")]
+    #[error("{what} can't be opened: it was encrypted elsewhere, with another key, or is damaged")]
     DecryptionFailed {
         /// The value that could not be opened.
         what: &'static str,

@@ -158,7 +158,7 @@ pub fn remove_expired(dir: &Path, expiry: LogExpiry) -> io::Result<()> {
 }
 
 /// Returns the place of a file that a peer or a backup names as `<log>/<file>`. `None` if it would be outside `dir`.
-pub fn find_place(dir: &Path, name: &str) -> Option<PathBuf> {
+pub fn safe_join(dir: &Path, name: &str) -> Option<PathBuf> {
     let is_plain = |part: &str| !part.is_empty() && !part.starts_with('.');
     (name.split('/').count() <= 2 && name.split('/').all(is_plain)).then(|| dir.join(name))
 }
@@ -190,7 +190,7 @@ mod tests {
     fn a_name_cannot_leave_the_folder() {
         let names = ["eu-1.7/members", "../meta", "/etc/passwd", "a/../b", "a/b/c"];
         assert_eq!(
-            names.map(|name| find_place(Path::new("d"), name).is_some()),
+            names.map(|name| safe_join(Path::new("d"), name).is_some()),
             [true, false, false, false, false]
         );
     }

@@ -8,7 +8,7 @@ use std::io::{Read as _, Seek as _, SeekFrom};
 use std::path::Path;
 
 use bailiwick_core::hash::sha256_of;
-use bailiwick_proto::store::LogHeadRow;
+use bailiwick_proto::store::LogHeadRecord;
 
 use super::batch::{LoggedRecord, visit_chain};
 use super::chain::{ChainError, ChainPrefix, FILE_HEADER, HASH_BYTES};
@@ -19,7 +19,7 @@ pub fn extend_digest(before: &[u8], sha256: &[u8]) -> Vec<u8> {
 }
 
 /// Returns the bytes that the heads of a file cover.
-pub fn count_sealed(heads: &LogHeadRow) -> u64 {
+pub fn count_sealed(heads: &LogHeadRecord) -> u64 {
     heads.lengths.iter().copied().map(u64::from).sum()
 }
 
@@ -53,7 +53,7 @@ pub struct IntactFile {
 /// Checks a file against its chain and its heads, and shows each record to `visit`. An error says what is wrong.
 pub fn check_file(
     bytes: &[u8],
-    heads: &LogHeadRow,
+    heads: &LogHeadRecord,
     mut visit: impl FnMut(LoggedRecord<'_>),
 ) -> Result<IntactFile, String> {
     let describe = |error| match error {
@@ -102,11 +102,11 @@ mod tests {
     use crate::decision_log::{DecisionLogWriter, PendingRecord};
 
     /// Writes a frame for each variant, and seals after every second one. Returns the file, its heads and its frames' ends.
-    fn write_log(variants: &[&str]) -> (Vec<u8>, LogHeadRow, Vec<usize>) {
+    fn write_log(variants: &[&str]) -> (Vec<u8>, LogHeadRecord, Vec<usize>) {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("1970-01-01.00000000.180.batches");
         let mut writer = DecisionLogWriter::open(dir.path()).unwrap();
-        let mut heads = LogHeadRow::default();
+        let mut heads = LogHeadRecord::default();
         let mut ends = Vec::new();
         for (number, variant) in variants.iter().enumerate() {
             let record = DecisionRecord { variant: (*variant).into(), ..Default::default() };

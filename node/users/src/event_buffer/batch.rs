@@ -32,9 +32,9 @@ pub struct BufferedBatch {
     pub received_at: UnixMillis,
     /// The time at which they were sent, by the edge's clock. If that is unknown, the time at which they were
     /// received.
-    pub asked_at: UnixMillis,
+    pub requested_at: UnixMillis,
     /// The time by which their token was issued, if it says so.
-    pub issued_by: Option<UnixMillis>,
+    pub issued_at_max: Option<UnixMillis>,
     /// True if they came with a server key.
     pub is_from_backend: bool,
     /// The users for whom their sender may speak.
@@ -55,12 +55,12 @@ impl BufferedBatch {
         BufferedBody {
             events: self.events.iter().map(UserEvent::to_record).collect(),
             facts: Some(self.request_facts.to_proto()),
-            asked_ms: self.asked_at.0,
+            asked_ms: self.requested_at.0,
             is_from_backend: self.is_from_backend,
             is_for_resident: self.sender_reach.is_for_resident,
             signer_homes: self.sender_reach.homes.iter().map(ToString::to_string).collect(),
             name: self.name.clone(),
-            issued_ms: self.issued_by.map(|at| at.0),
+            issued_ms: self.issued_at_max.map(|at| at.0),
             orders: orders.collect(),
             hops: 0,
         }
@@ -84,11 +84,11 @@ impl BufferedBatch {
         Ok(Self {
             user_key,
             received_at,
-            asked_at: if body.asked_ms == 0 { received_at } else { UnixMillis(body.asked_ms) },
+            requested_at: if body.asked_ms == 0 { received_at } else { UnixMillis(body.asked_ms) },
             is_from_backend: body.is_from_backend,
             sender_reach: SenderReach { is_for_resident: body.is_for_resident, homes },
             name: body.name,
-            issued_by: body.issued_ms.map(UnixMillis),
+            issued_at_max: body.issued_ms.map(UnixMillis),
             request_facts: StoredRequestFacts::from_proto::<BufferError>(
                 &body.facts.unwrap_or_default(),
             )?,

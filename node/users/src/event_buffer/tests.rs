@@ -18,10 +18,10 @@ fn batch(id: &str, received: UnixMillis) -> BufferedBatch {
         is_from_backend: true,
         sender_reach: SenderReach { is_for_resident: true, homes: vec!["EU".parse().unwrap()] },
         name: Some(Default::default()),
-        issued_by: Some(received),
+        issued_at_max: Some(received),
         user_key: test_user_key("alice"),
         received_at: received,
-        asked_at: received.plus_ms(-7),
+        requested_at: received.plus_ms(-7),
         request_facts: StoredRequestFacts {
             home: "EU-DE".parse().unwrap(),
             location: "EU-FR".parse().unwrap(),

@@ -5,11 +5,11 @@ use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::{AgeBand, GlobalPrivacyControl, ListPurpose};
 use bailiwick_proto::validate::ConsentChange;
 
-use super::purposes::DatedSwitch;
-use super::{BEFORE_ANY_CHOICE, KnownUser};
-use crate::{AnswerMeaning, ConsentState, StoredRequestFacts, UserAnswer};
+use super::purposes::DatedToggle;
+use super::{BEFORE_ANY_CHOICE, UserPrivacyState};
+use crate::{AnswerMeaning, PrivacyChoices, StoredRequestFacts, UserAnswer};
 
-impl KnownUser {
+impl UserPrivacyState {
     /// Returns the answers that only an import's rows have set, to merge them into the stored ones.
     pub fn to_imported_choices(&self) -> ConsentChange {
         let find_switch = |purpose| self.choices.purposes.get(purpose).map(|it| it.toggle);
@@ -55,7 +55,7 @@ impl KnownUser {
         if is_erased && injected_bug!(ErasureBarsRefusal) {
             return;
         }
-        let can_permit = self.choices == ConsentState::default() && !is_erased;
+        let can_permit = self.choices == PrivacyChoices::default() && !is_erased;
         let own = &mut self.choices;
         let at = &mut own.answered_at;
         merge_answer(&mut own.consent, &mut at.consent, choices.consent, can_permit);
@@ -65,13 +65,13 @@ impl KnownUser {
             (ListPurpose::Advertising, choices.advertising),
             (ListPurpose::Notification, choices.notification),
         ] {
-            let mut switch = own.purposes.get(purpose).unwrap_or(DatedSwitch::UNSET);
+            let mut switch = own.purposes.get(purpose).unwrap_or(DatedToggle::UNSET);
             merge_answer(&mut switch.toggle, &mut switch.at, stated, can_permit);
-            if switch != DatedSwitch::UNSET {
+            if switch != DatedToggle::UNSET {
                 own.purposes.set(purpose, switch);
             }
         }
-        own.asked_at = own.asked_at.max(own.find_last_answer().min(BEFORE_ANY_CHOICE));
+        own.requested_at = own.requested_at.max(own.last_answered_at().min(BEFORE_ANY_CHOICE));
     }
 }
 
@@ -83,10 +83,10 @@ fn merge_answer<T: UserAnswer>(
 ) {
     let Some(stated) = stated else { return };
     let applies = match stated.meaning() {
-        AnswerMeaning::Open => false,
+        AnswerMeaning::Unanswered => false,
         AnswerMeaning::Permits => can_permit,
         AnswerMeaning::Refuses => {
-            own.meaning() == AnswerMeaning::Open || *answered_at <= BEFORE_ANY_CHOICE
+            own.meaning() == AnswerMeaning::Unanswered || *answered_at <= BEFORE_ANY_CHOICE
         }
     };
     if applies {

@@ -8,14 +8,14 @@ use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::store::EarlierAnswers;
 
 use super::PurposeSwitches;
-use crate::{AnswerMeaning, ConsentState, UserAnswer};
+use crate::{AnswerMeaning, PrivacyChoices, UserAnswer};
 
 /// No event waits longer in a buffer.
 const HISTORY_AGE_MS_MAX: i64 = 2 * DAY_MS;
 /// With one more entry, the oldest two become one that has the stricter answers of both.
 const HISTORY_ENTRIES_MAX: usize = 8;
 
-/// The answers that a decision reads. Only [`super::KnownUser::judge`] and a consent receipt give those of a user.
+/// The answers that a decision reads. Only [`super::UserPrivacyState::check_access`] and a consent receipt give those of a user.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ChoicesInForce {
     /// Consent to the use of stored data.
@@ -29,13 +29,13 @@ pub struct ChoicesInForce {
 
 impl Default for ChoicesInForce {
     fn default() -> Self {
-        ConsentState::default().to_in_force()
+        PrivacyChoices::default().to_in_force()
     }
 }
 
 impl ChoicesInForce {
     /// Returns the switch for a list. It is off if the user has switched off all lists, or those of this purpose.
-    pub fn find_toggle(&self, purpose: ListPurpose) -> Toggle {
+    pub fn toggle_for(&self, purpose: ListPurpose) -> Toggle {
         match self.purposes.get(purpose) {
             Some(switch) if switch.toggle == Toggle::Off => Toggle::Off,
             _ => self.toggle,
@@ -58,7 +58,7 @@ impl ChoicesInForce {
     }
 
     /// Returns these answers, but each refusal of `other` instead of one.
-    pub(super) fn add_refusals(self, other: &ConsentState) -> Self {
+    pub(super) fn add_refusals(self, other: &PrivacyChoices) -> Self {
         Self {
             consent: prefer_refusal(self.consent, other.consent),
             sensitive: prefer_refusal(self.sensitive, other.sensitive),
@@ -69,7 +69,7 @@ impl ChoicesInForce {
 }
 
 fn choose_stricter<T: UserAnswer>(own: T, other: T) -> T {
-    if own.meaning() == AnswerMeaning::Permits && other.meaning() == AnswerMeaning::Open {
+    if own.meaning() == AnswerMeaning::Permits && other.meaning() == AnswerMeaning::Unanswered {
         other
     } else {
         prefer_refusal(own, other)

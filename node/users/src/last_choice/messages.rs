@@ -3,13 +3,13 @@
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::{ListPurpose, SensitiveConsent};
 use bailiwick_proto::peer::{Handover, PassedRefusals};
-use bailiwick_proto::store::{ConsentRow, PurposeSwitch};
+use bailiwick_proto::store::{ConsentRecord, PurposeSwitch};
 use bailiwick_proto::v1;
 use prost::Message as _;
 
-use super::{Datum, KnownUser, PurposeSwitches};
+use super::{DataOrigin, PurposeSwitches, UserPrivacyState};
 use crate::consent_receipt::ReceiptFacts;
-use crate::{AnswerMeaning, AnswerTimes, CommandRefusal, ConsentPatch, ConsentState, UserAnswer};
+use crate::{AnswerMeaning, AnswerTimes, CommandRefusal, ConsentPatch, PrivacyChoices, UserAnswer};
 
 /// The error itself could show a personal value.
 fn hide_unreadable<E>(_: E) -> CommandRefusal {
@@ -24,7 +24,7 @@ fn parse_refusal<T: UserAnswer + std::str::FromStr>(
     text: Option<&str>,
 ) -> Result<T, CommandRefusal> {
     let answer = text.map(str::parse::<T>).transpose().map_err(hide_unreadable)?;
-    Ok(answer.map_or(T::OPEN, T::without_permission))
+    Ok(answer.map_or(T::UNANSWERED, T::without_permission))
 }
 
 impl ConsentPatch {
@@ -56,7 +56,7 @@ impl ConsentPatch {
     }
 }
 
-impl ConsentState {
+impl PrivacyChoices {
     /// Returns the answers as the user has given them.
     pub fn to_proto(&self) -> v1::Consent {
         let sensitive = match self.sensitive {
@@ -79,24 +79,24 @@ impl ConsentState {
     }
 }
 
-impl KnownUser {
+impl UserPrivacyState {
     /// Returns the answers as the user has given them.
     pub fn to_consent(&self) -> v1::Consent {
         self.choices.to_proto()
     }
 
     /// Returns what a receipt tells other domains, for a token that was issued by that time.
-    pub fn to_receipt(&self, issued_by: Option<UnixMillis>) -> ReceiptFacts {
+    pub fn to_receipt(&self, issued_at_max: Option<UnixMillis>) -> ReceiptFacts {
         ReceiptFacts {
-            choices: self.judge(Datum::from_request(issued_by)).choices,
+            choices: self.check_access(DataOrigin::from_request(issued_at_max)).choices,
             revision: self.choices.revision,
-            child_age: self.child_age().map(|(band, _)| band),
+            child_age: self.minor_age().map(|(band, _)| band),
         }
     }
 
     /// Returns the time that a notice of a reset names.
     pub fn to_reset_notice(&self) -> Option<UnixMillis> {
-        self.forgotten_at
+        self.history_deleted_until
     }
 
     /// Returns the choices for another home. A user with neither records nor refusals gets the choices of an unknown id.
@@ -105,13 +105,13 @@ impl KnownUser {
         let erased_at = self.erased_at.filter(|_| self.tombstone.is_some_and(|it| it.has_cause));
         let handover = Handover {
             erased_ms: erased_at.map_or(0, |at| at.0),
-            forgotten_ms: self.forgotten_at.map(|at| at.0),
+            forgotten_ms: self.history_deleted_until.map(|at| at.0),
             ..Handover::default()
         };
         if !has_records && !self.has_chosen() {
             return handover;
         }
-        let ConsentRow { consent, sensitive, toggle, asked_ms, answered_ms, purposes, .. } =
+        let ConsentRecord { consent, sensitive, toggle, asked_ms, answered_ms, purposes, .. } =
             self.choices.to_record();
         let purposes = purposes.iter().map(PurposeSwitch::encode_to_vec).collect();
         Handover { consent, sensitive, toggle, asked_ms, answered_ms, purposes, ..handover }
@@ -123,22 +123,22 @@ impl KnownUser {
     /// [`CommandRefusal`] for a value that this release does not know, here and below.
     pub fn from_handover(handover: &Handover) -> Result<Self, CommandRefusal> {
         let erased_at = Some(UnixMillis(handover.erased_ms)).filter(|at| at.0 > 0);
-        let forgotten_at = handover.forgotten_ms.map(UnixMillis).max(erased_at);
-        let known = Self { erased_at, forgotten_at, ..Self::default() };
+        let history_deleted_until = handover.forgotten_ms.map(UnixMillis).max(erased_at);
+        let known = Self { erased_at, history_deleted_until, ..Self::default() };
         if handover.consent.is_empty() {
             return Ok(known);
         }
         let purposes = handover.purposes.iter().map(|row| PurposeSwitch::decode(row.as_slice()));
-        let row = ConsentRow {
+        let row = ConsentRecord {
             consent: handover.consent.clone(),
             sensitive: handover.sensitive.clone(),
             toggle: handover.toggle.clone(),
             asked_ms: handover.asked_ms,
             answered_ms: handover.answered_ms.clone(),
             purposes: purposes.collect::<Result<_, _>>().map_err(hide_unreadable)?,
-            ..ConsentRow::default()
+            ..ConsentRecord::default()
         };
-        Ok(Self { choices: ConsentState::from_record(&row).map_err(hide_unreadable)?, ..known })
+        Ok(Self { choices: PrivacyChoices::from_record(&row).map_err(hide_unreadable)?, ..known })
     }
 
     /// Reads the refusals that another home has passed on. The user made them at this time.
@@ -146,13 +146,13 @@ impl KnownUser {
         refusals: &PassedRefusals,
         at: UnixMillis,
     ) -> Result<Self, CommandRefusal> {
-        let choices = ConsentState {
+        let choices = PrivacyChoices {
             consent: parse_refusal(refusals.consent.as_deref())?,
             sensitive: parse_refusal(refusals.sensitive.as_deref())?,
             toggle: parse_refusal(refusals.toggle.as_deref())?,
             purposes: PurposeSwitches::from_names_off(&refusals.purposes_off, at),
             answered_at: AnswerTimes { consent: at, sensitive: at, toggle: at },
-            ..ConsentState::default()
+            ..PrivacyChoices::default()
         };
         Ok(Self { choices, ..Self::default() })
     }

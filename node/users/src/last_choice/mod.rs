@@ -2,7 +2,7 @@
 //!
 //! Consent, refusals, ages, resets and erasures arrive from many sources and in any order: an app, a token, the event
 //! buffer, an import, another home domain, or another id of the same person. All of them go through
-//! [`KnownUser::merge`], and every use of a user's data is checked with [`KnownUser::judge`].
+//! [`UserPrivacyState::merge`], and every use of a user's data is checked with [`UserPrivacyState::check_access`].
 //!
 //! The user's last choice wins. If the order of two choices is unknown, the stricter one wins.
 
@@ -22,66 +22,68 @@ use bailiwick_proto::validate::ConsentChange;
 
 pub(crate) use self::in_force::ChoiceHistory;
 pub use self::in_force::ChoicesInForce;
-use self::purposes::DatedSwitch;
+use self::purposes::DatedToggle;
 pub use self::purposes::PurposeSwitches;
-pub use self::verdict::{Datum, DatumFate, DatumSource, DatumVerdict};
+pub use self::verdict::{AccessVerdict, DataDisposition, DataOrigin, DataSource};
 use super::{
-    AnswerMeaning, CommandRefusal, ConsentPatch, ConsentState, StoredRequestFacts, UserAnswer,
+    AnswerMeaning, CommandRefusal, ConsentPatch, PrivacyChoices, StoredRequestFacts, UserAnswer,
 };
 use crate::crypto::UserKey;
 
+/// The value of a stored timestamp that was never set.
+const NO_TIMESTAMP: UnixMillis = UnixMillis(0);
 /// The timestamp of imported consent. It is older than any choice or erasure that the user has made here.
 pub const BEFORE_ANY_CHOICE: UnixMillis = UnixMillis(1);
 
 /// The choices, facts and erasure of a user, as one domain knows them.
 ///
 /// ```
-/// # use bailiwick_node_users::{Datum, KnownUser};
-/// let _ = KnownUser::default().judge(Datum::from_request(None)).choices.consent;
+/// # use bailiwick_node_users::{DataOrigin, UserPrivacyState};
+/// let _ = UserPrivacyState::default().check_access(DataOrigin::from_request(None)).choices.consent;
 /// ```
-/// The fields are private, so that no other crate can bypass [`KnownUser::judge`]:
+/// The fields are private, so that no other crate can bypass [`UserPrivacyState::check_access`]:
 /// ```compile_fail,E0616
-/// let _ = bailiwick_node_users::KnownUser::default().choices;
-/// ```
-/// ```compile_fail,E0616
-/// let _ = bailiwick_node_users::KnownUser::default().erased_at;
+/// let _ = bailiwick_node_users::UserPrivacyState::default().choices;
 /// ```
 /// ```compile_fail,E0616
-/// let _ = bailiwick_node_users::ConsentState::default().consent;
+/// let _ = bailiwick_node_users::UserPrivacyState::default().erased_at;
+/// ```
+/// ```compile_fail,E0616
+/// let _ = bailiwick_node_users::PrivacyChoices::default().consent;
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct KnownUser {
+pub struct UserPrivacyState {
     pub(crate) has_records: bool,
-    pub(crate) choices: ConsentState,
+    pub(crate) choices: PrivacyChoices,
     pub(crate) facts: Option<StoredRequestFacts>,
     /// The time at which the user last asked for an erasure.
     pub(crate) erased_at: Option<UnixMillis>,
-    /// The time up to which the history is forgotten: that of the last reset or erasure, in any home.
-    pub(crate) forgotten_at: Option<UnixMillis>,
+    /// The time of the latest reset or erasure in any home domain. The history up to this time is deleted.
+    pub(crate) history_deleted_until: Option<UnixMillis>,
     pub(crate) role: UserRole,
     /// The id to which an import has renamed this one.
     pub(crate) newest_id: Option<UserKey>,
     pub(crate) tombstone: Option<TombstoneTimes>,
     /// The time up to which the user's events belong to an account or a new home.
     pub(crate) handed_over_at: Option<UnixMillis>,
-    /// The time after which the account sees nothing of this guest.
+    /// The time after which this guest's data is hidden from the linked account.
     pub(crate) shown_until: Option<UnixMillis>,
 }
 
-/// The times of a user's last erasure and reset in this domain. A login erases the guest, and a move erases the
-/// user at the former home, so these leave a tombstone too.
+/// The times of a user's last erasure and reset in this domain. They are also written when a guest
+/// logs in or a user moves away, because both erase the old records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct TombstoneTimes {
-    /// By the edge's clock; 0 after a reset alone.
+    /// The time of the erasure request, by the router's clock. It is stored as 0 if there was only a reset.
     pub(crate) asked_ms: i64,
-    /// By the leader's clock; 0 after a reset alone.
+    /// The time at which the erasure was applied, by the leader's clock. It is 0 if `asked_ms` is.
     pub(crate) applied_ms: i64,
     pub(crate) reset_until: Option<UnixMillis>,
     /// False before log version 9, which did not note why a user was erased.
     pub(crate) has_cause: bool,
     /// Whether the user asked for the erasure.
-    pub(crate) is_wished: bool,
-    /// The later of both times, for an erasure by a login or a move.
+    pub(crate) is_user_requested: bool,
+    /// The later of `asked_ms` and `applied_ms`, if a login or a move caused the erasure.
     pub(crate) moved_at: Option<UnixMillis>,
 }
 
@@ -100,35 +102,37 @@ pub enum UserClaim<'a> {
     /// The facts of a token. They may have waited in the buffer.
     Token(&'a StoredRequestFacts),
     /// The facts from a caller who may not correct them, such as a mailing list. They can only make things stricter.
-    Hint(&'a StoredRequestFacts),
+    RestrictOnly(&'a StoredRequestFacts),
     /// The facts and the choices from an import.
     Import(&'a StoredRequestFacts, ConsentChange),
-    /// What the former home knows, when the user moves here.
-    Arrival(&'a KnownUser),
-    /// What another home knows, without a move. Its permissions are ignored.
-    OtherHome(&'a KnownUser),
+    /// The user's state in their former home domain, which sends it when they move here.
+    Arrival(&'a UserPrivacyState),
+    /// The user's state in another home domain. Only its restrictions are merged.
+    OtherHome(&'a UserPrivacyState),
     /// The time at which the user moved away, and left records behind.
     Departure(UnixMillis),
     /// The state of this guest's account. Its refusals, age, reset and departure override the guest's choices.
-    Account(&'a KnownUser),
-    /// The state of one of this account's guests. The app no longer uses that id, so a later choice of the account wins.
-    Guest(&'a KnownUser),
+    Account(&'a UserPrivacyState),
+    /// The state of a guest that was merged into this account. Its refusals apply unless the
+    /// account has a newer choice, because the app no longer uses the guest id.
+    Guest(&'a UserPrivacyState),
     /// The state of a guest who joins this account at the given time. All its refusals apply.
-    NewGuest(&'a KnownUser, UnixMillis),
+    NewGuest(&'a UserPrivacyState, UnixMillis),
     /// The state of the id that an import has renamed to this one. The later answer wins, even if it is a permission.
-    FormerId(&'a KnownUser),
-    /// The user was wrongly linked with another person, so any permission may be that person's, and may have replaced a
-    /// refusal.
+    FormerId(&'a UserPrivacyState),
+    /// The user was linked to another person by mistake. Any stored permission may be that person's, so all are
+    /// withdrawn.
     FalseLink,
-    /// An erasure from another home. It may be months old.
+    /// An erasure forwarded by another home domain. It can arrive months late, so it is rejected if
+    /// the user has made a choice since.
     Erasure {
-        asked_at: UnixMillis,
-        /// True if the sender knows of a slice, and these records are one.
+        requested_at: UnixMillis,
+        /// Whether these records are a visitor slice that the sender already knows about.
         is_known_slice: bool,
     },
 }
 
-impl KnownUser {
+impl UserPrivacyState {
     /// Returns the user's state after merging a claim into it.
     ///
     /// # Errors
@@ -139,7 +143,7 @@ impl KnownUser {
         match claim {
             UserClaim::App(patch) => merged.merge_choice(patch)?,
             UserClaim::Token(facts) => merged.merge_facts(facts),
-            UserClaim::Hint(facts) => merged.merge_hint(facts),
+            UserClaim::RestrictOnly(facts) => merged.merge_stricter_facts(facts),
             UserClaim::Import(facts, choices) => merged.merge_import(facts, choices),
             UserClaim::Arrival(former) => {
                 merged.merge_all_answers(former, self.has_left());
@@ -147,18 +151,18 @@ impl KnownUser {
             }
             UserClaim::FormerId(former) => merged.merge_all_answers(former, true),
             UserClaim::FalseLink => merged.withdraw_permissions(),
-            UserClaim::Erasure { asked_at, is_known_slice } => {
-                self.check_erasure(asked_at, is_known_slice)?;
+            UserClaim::Erasure { requested_at, is_known_slice } => {
+                self.check_erasure(requested_at, is_known_slice)?;
             }
             UserClaim::Departure(at) => merged.end_permissions(at),
             UserClaim::Account(account) => merged.follow_account(account),
             UserClaim::Guest(guest) => {
                 merged.merge_later_choice(guest);
-                merged.answer_open_consent(guest);
+                merged.merge_undated_refusal(guest);
             }
             UserClaim::OtherHome(other) => {
                 merged.merge_later_choice(other);
-                merged.merge_forgotten_at(other);
+                merged.merge_history_deletion(other);
             }
             UserClaim::NewGuest(guest, joined_at) => {
                 merged.merge_refusals(&guest.choices, RefusalRule::Since(joined_at));
@@ -173,16 +177,16 @@ impl KnownUser {
     }
 
     /// Returns whether the user has left or was erased, and has permitted nothing since.
-    pub fn is_gone(&self) -> bool {
+    pub fn is_moved_or_erased(&self) -> bool {
         self.has_left() || (self.erased_at.is_some() && !self.choices.has_permission())
     }
 
     /// Returns the changes that lead from this state to `merged`.
     pub fn plan_change(&self, merged: &Self) -> RecordChange {
-        let has_new_reset = merged.forgotten_at > self.forgotten_at;
+        let has_new_reset = merged.history_deleted_until > self.history_deleted_until;
         RecordChange {
             patch: self.choices.derive_patch(&merged.choices),
-            reset_until: if has_new_reset { merged.forgotten_at } else { None },
+            reset_until: if has_new_reset { merged.history_deleted_until } else { None },
         }
     }
 
@@ -191,22 +195,22 @@ impl KnownUser {
         self.has_records
     }
 
-    /// Returns whether the user has answered any question. Only a home stores an answer.
+    /// Returns whether the user has made any privacy choice. Choices are stored only in the home domain.
     pub fn has_chosen(&self) -> bool {
-        self.choices.asked_at.0 != 0
+        self.choices.requested_at != NO_TIMESTAMP
     }
 
-    /// Returns the home and the age.
+    /// Returns the stored request facts, such as the home jurisdiction and the age band.
     pub fn facts(&self) -> Option<&StoredRequestFacts> {
         self.facts.as_ref()
     }
 
-    /// Returns the user's part in merges.
+    /// Returns the user's role in account merges, such as guest or account.
     pub fn role(&self) -> UserRole {
         self.role
     }
 
-    /// Returns the id under which a renamed one counts.
+    /// Returns the user's current id, if an import has renamed this one.
     pub fn newest_id(&self) -> Option<UserKey> {
         self.newest_id
     }
@@ -216,23 +220,24 @@ impl KnownUser {
         self.choices.revision
     }
 
-    /// Returns whether the user has made a choice after `asked_at`. The shard would refuse a request from that time.
-    pub fn has_chosen_after(&self, asked_at: UnixMillis) -> bool {
-        self.choices.asked_at > asked_at
+    /// Returns whether the user has made a choice after `requested_at`. The shard would refuse a request from that time.
+    pub fn has_chosen_after(&self, requested_at: UnixMillis) -> bool {
+        self.choices.requested_at > requested_at
     }
 
     /// Returns whether the user is an account, and so can't be merged into another user as a guest.
     ///
-    /// Imported users count as accounts. Their facts have no timestamp, but neither have those from releases before
-    /// 0.3, so a user who has made a choice in an app doesn't count as imported.
+    /// Imported users are accounts too, and are recognized by facts without a timestamp. Releases before 0.3 also
+    /// wrote such facts, so a user who has made a choice in an app is not treated as imported.
     pub fn is_account(&self) -> bool {
-        let has_undated_facts = self.facts.as_ref().is_some_and(|facts| facts.stated_at.0 == 0);
-        let is_imported = has_undated_facts && self.choices.asked_at <= BEFORE_ANY_CHOICE;
+        let has_undated_facts =
+            self.facts.as_ref().is_some_and(|facts| facts.stated_at == NO_TIMESTAMP);
+        let is_imported = has_undated_facts && self.choices.requested_at <= BEFORE_ANY_CHOICE;
         self.role == UserRole::Account || is_imported
     }
 
     /// Returns the stored age, if it is a child's.
-    pub fn child_age(&self) -> Option<(AgeBand, AgeAssurance)> {
+    pub fn minor_age(&self) -> Option<(AgeBand, AgeAssurance)> {
         match &self.facts {
             Some(facts) if facts.is_minor() => Some((facts.age_band, facts.age_assurance)),
             _ => None,
@@ -244,24 +249,29 @@ impl KnownUser {
     }
 
     /// Refuses an outdated erasure: one from before the user made a choice here, became a resident, or was erased.
-    fn check_erasure(&self, asked_at: UnixMillis, is_slice: bool) -> Result<(), CommandRefusal> {
-        let became_resident = !is_slice && self.facts_stated_at().is_some_and(|at| at > asked_at);
+    fn check_erasure(
+        &self,
+        requested_at: UnixMillis,
+        is_known_slice: bool,
+    ) -> Result<(), CommandRefusal> {
+        let became_resident =
+            !is_known_slice && self.facts_stated_at().is_some_and(|at| at > requested_at);
         let is_outdated = match self.choices.left_at {
-            Some(left_at) => left_at > asked_at.plus_ms(limits::CLOCK_SKEW_MS_MAX),
-            None => became_resident || self.has_chosen_after(asked_at),
+            Some(left_at) => left_at > requested_at.plus_ms(limits::CLOCK_SKEW_MS_MAX),
+            None => became_resident || self.has_chosen_after(requested_at),
         };
-        let is_erased_since = self.tombstone.is_some_and(|times| times.asked_ms > asked_at.0);
+        let is_erased_since = self.tombstone.is_some_and(|times| times.asked_ms > requested_at.0);
 
         if is_outdated || is_erased_since {
-            return Err(CommandRefusal::too_late());
+            return Err(CommandRefusal::superseded());
         }
         Ok(())
     }
 
     fn follow_account(&mut self, account: &Self) {
         self.merge_refusals(&account.choices, RefusalRule::Always);
-        self.merge_child_age(account);
-        self.merge_forgotten_at(account);
+        self.merge_minor_age(account);
+        self.merge_history_deletion(account);
         if let Some(left_at) = account.choices.left_at {
             self.end_permissions(left_at);
         }
@@ -271,29 +281,31 @@ impl KnownUser {
     fn merge_later_choice(&mut self, other: &Self) {
         self.merge_refusals(&other.choices, RefusalRule::UnlessOlder);
         if other.facts_stated_at() > self.facts_stated_at() {
-            self.merge_child_age(other);
+            self.merge_minor_age(other);
         }
     }
 
-    /// Applies a guest's undated refusal if the account has not answered yet. Comparing timestamps would miss it,
-    /// because an imported refusal has none, while an erasure gives one even to an unanswered question.
-    fn answer_open_consent(&mut self, guest: &Self) {
-        let is_open = self.choices.consent == Consent::None && !self.has_left();
+    /// Copies a guest's refusal to an account that has not answered yet, if the refusal has no
+    /// usable timestamp. Imported refusals have none, and an erasure overwrites the timestamps, so
+    /// `merge_later_choice` would miss these.
+    fn merge_undated_refusal(&mut self, guest: &Self) {
+        let is_unanswered = self.choices.consent == Consent::None && !self.has_left();
         let is_undated =
             guest.choices.answered_at.consent <= guest.erased_at.unwrap_or(BEFORE_ANY_CHOICE);
 
-        if is_open && is_undated && guest.choices.consent.meaning() == AnswerMeaning::Refuses {
+        if is_unanswered && is_undated && guest.choices.consent.meaning() == AnswerMeaning::Refuses
+        {
             self.choices.consent = guest.choices.consent;
-            self.choices.asked_at = self.choices.asked_at.max(BEFORE_ANY_CHOICE);
+            self.choices.requested_at = self.choices.requested_at.max(BEFORE_ANY_CHOICE);
         }
     }
 
-    fn merge_forgotten_at(&mut self, other: &Self) {
-        self.forgotten_at = self.forgotten_at.max(other.forgotten_at);
+    fn merge_history_deletion(&mut self, other: &Self) {
+        self.history_deleted_until = self.history_deleted_until.max(other.history_deleted_until);
     }
 
     /// Merges the refusals of `other` that `rule` accepts. Its permissions are ignored.
-    fn merge_refusals(&mut self, other: &ConsentState, rule: RefusalRule) {
+    fn merge_refusals(&mut self, other: &PrivacyChoices, rule: RefusalRule) {
         let own = &mut self.choices;
         let own_at = &mut own.answered_at;
         let other_at = other.answered_at;
@@ -305,14 +317,14 @@ impl KnownUser {
             rule.merge(&mut own.toggle, &mut own.at, other.toggle, other.at);
         });
 
-        own.asked_at = own.asked_at.max(own.find_last_answer());
+        own.requested_at = own.requested_at.max(own.last_answered_at());
     }
 
-    fn merge_child_age(&mut self, other: &Self) {
+    fn merge_minor_age(&mut self, other: &Self) {
         if let Some(facts) = &other.facts
             && facts.is_minor()
         {
-            self.merge_hint(&StoredRequestFacts {
+            self.merge_stricter_facts(&StoredRequestFacts {
                 gpc: GlobalPrivacyControl::Absent,
                 ..facts.clone()
             });
@@ -320,7 +332,7 @@ impl KnownUser {
     }
 
     /// Merges only what makes the facts stricter: a younger age, and an opt-out signal.
-    fn merge_hint(&mut self, hint: &StoredRequestFacts) {
+    fn merge_stricter_facts(&mut self, hint: &StoredRequestFacts) {
         let Some(own) = &mut self.facts else {
             if hint.is_minor() {
                 self.facts = Some(hint.clone());
@@ -340,36 +352,38 @@ impl KnownUser {
     /// Applies the choices that the user made in an app, unless there are later ones.
     fn merge_choice(&mut self, patch: &ConsentPatch) -> Result<(), CommandRefusal> {
         let own = &mut self.choices;
-        // A patch that results from a move brings its own timestamps, which may be older than a departure.
-        let is_before_departure =
-            patch.merged.is_none() && own.left_at.is_some_and(|left_at| patch.asked_at < left_at);
-        if patch.asked_at < own.asked_at || is_before_departure {
-            return Err(CommandRefusal::too_late());
+        // Skip the departure check for a patch from a move, because its timestamps may predate the
+        // departure.
+        let is_before_departure = patch.carried_times.is_none()
+            && own.left_at.is_some_and(|left_at| patch.requested_at < left_at);
+        if patch.requested_at < own.requested_at || is_before_departure {
+            return Err(CommandRefusal::superseded());
         }
 
-        own.asked_at = patch.asked_at;
+        own.requested_at = patch.requested_at;
         if let Some(consent) = patch.consent {
             own.consent = consent;
-            own.answered_at.consent = patch.asked_at;
+            own.answered_at.consent = patch.requested_at;
         }
         if let Some(sensitive) = patch.sensitive {
             own.sensitive = sensitive;
-            own.answered_at.sensitive = patch.asked_at;
+            own.answered_at.sensitive = patch.requested_at;
         }
         if let Some(toggle) = patch.toggle {
             own.toggle = toggle;
-            own.answered_at.toggle = patch.asked_at;
+            own.answered_at.toggle = patch.requested_at;
         }
         for (purpose, switch) in patch.purposes.iter() {
-            let at = if patch.merged.is_some() { switch.at } else { patch.asked_at };
-            own.purposes.set(purpose, DatedSwitch { at, ..switch });
+            let at = if patch.carried_times.is_some() { switch.at } else { patch.requested_at };
+            own.purposes.set(purpose, DatedToggle { at, ..switch });
         }
 
-        if let Some((answered_at, left_at)) = patch.merged {
-            own.answered_at = answered_at;
-            own.left_at = left_at;
+        if let Some(times) = patch.carried_times {
+            own.answered_at = times.answered_at;
+            own.left_at = times.left_at;
         } else if patch.has_permission() {
-            // A user who gives a permission here has come back.
+            // Clear the departure, because giving a permission here means that the user has moved
+            // back.
             own.left_at = None;
         }
         Ok(())
@@ -377,9 +391,10 @@ impl KnownUser {
 
     /// Merges the facts of a token. Newer facts replace the stored ones, and older ones can only make them stricter.
     fn merge_facts(&mut self, claimed: &StoredRequestFacts) {
-        // A guest may have got a child's age from its account, and the guest's token must not raise it.
-        if self.role == UserRole::Guest && self.child_age().is_some() {
-            self.merge_hint(claimed);
+        // Accept only stricter facts for a guest who is a minor, because that age may come from the
+        // linked account.
+        if self.role == UserRole::Guest && self.minor_age().is_some() {
+            self.merge_stricter_facts(claimed);
             return;
         }
 
@@ -393,41 +408,46 @@ impl KnownUser {
         }
 
         let mut newer = StoredRequestFacts { stated_at: own.stated_at, ..claimed.clone() };
-        // A token without an age doesn't turn a child into an adult.
+        // Keep the stored age if the token has none, so that a minor is not treated as an adult.
         if newer.age_band == AgeBand::Unknown {
             newer.keep_younger_age(own);
         }
-        // The timestamp protects a child's age from a delayed token. An adult's unchanged facts don't need a new one,
-        // which saves a write.
+        // Advance the timestamp if the facts have changed. For a minor always advance it, so that a
+        // delayed token can't overwrite the age. Otherwise leave it, to save a write.
         if newer != *own || claimed.is_minor() {
             newer.stated_at = claimed.stated_at;
         }
         *own = newer;
     }
 
-    /// Merges both the refusals and the permissions of a former home or id. [`AnswerOrder`] has the rules.
-    fn merge_all_answers(&mut self, former: &Self, is_return: bool) {
+    /// Merges both the refusals and the permissions of a former home or id. [`AnswerPrecedence`] has the rules.
+    fn merge_all_answers(&mut self, former: &Self, permission_can_override: bool) {
         self.erased_at = self.erased_at.max(former.erased_at);
-        self.merge_forgotten_at(former);
+        self.merge_history_deletion(former);
 
         let own = &mut self.choices;
         let other = &former.choices;
-        let order = AnswerOrder {
-            erased_at: self.erased_at.unwrap_or(UnixMillis(0)),
-            has_chosen_since: own.asked_at > other.asked_at,
-            is_return,
+        let precedence = AnswerPrecedence {
+            erased_at: self.erased_at.unwrap_or(NO_TIMESTAMP),
+            has_chosen_since: own.requested_at > other.requested_at,
+            permission_can_override,
         };
 
         let own_at = &mut own.answered_at;
         let other_at = other.answered_at;
-        order.merge(&mut own.consent, &mut own_at.consent, other.consent, other_at.consent);
-        order.merge(&mut own.sensitive, &mut own_at.sensitive, other.sensitive, other_at.sensitive);
-        order.merge(&mut own.toggle, &mut own_at.toggle, other.toggle, other_at.toggle);
+        precedence.merge(&mut own.consent, &mut own_at.consent, other.consent, other_at.consent);
+        precedence.merge(
+            &mut own.sensitive,
+            &mut own_at.sensitive,
+            other.sensitive,
+            other_at.sensitive,
+        );
+        precedence.merge(&mut own.toggle, &mut own_at.toggle, other.toggle, other_at.toggle);
         own.merge_purposes(other, |own, other| {
-            order.merge(&mut own.toggle, &mut own.at, other.toggle, other.at);
+            precedence.merge(&mut own.toggle, &mut own.at, other.toggle, other.at);
         });
 
-        own.asked_at = own.asked_at.max(own.find_last_answer());
+        own.requested_at = own.requested_at.max(own.last_answered_at());
     }
 
     /// Turns every answer that may have come from another person into a refusal. The timestamps stay as they are, so
@@ -451,7 +471,7 @@ impl KnownUser {
         }
         for (purpose, switch) in own.purposes.iter() {
             if may_hide_refusal(switch.toggle, switch.at, erased_at) {
-                let off = DatedSwitch { toggle: PersonalizationToggle::Off, ..switch };
+                let off = DatedToggle { toggle: PersonalizationToggle::Off, ..switch };
                 own.purposes.set(purpose, off);
             }
         }
@@ -464,23 +484,23 @@ impl KnownUser {
     }
 }
 
-impl ConsentState {
+impl PrivacyChoices {
     pub(crate) fn end_permissions(&mut self) {
         self.consent = self.consent.without_permission();
         self.sensitive = self.sensitive.without_permission();
         self.toggle = self.toggle.without_permission();
         for (purpose, switch) in self.purposes.iter() {
             let toggle = switch.toggle.without_permission();
-            self.purposes.set(purpose, DatedSwitch { toggle, ..switch });
+            self.purposes.set(purpose, DatedToggle { toggle, ..switch });
         }
     }
 
     /// Calls `merge` with both switches of each purpose that `other` has set, and keeps the result.
-    fn merge_purposes(&mut self, other: &Self, merge: impl Fn(&mut DatedSwitch, DatedSwitch)) {
+    fn merge_purposes(&mut self, other: &Self, merge: impl Fn(&mut DatedToggle, DatedToggle)) {
         for (purpose, switch) in other.purposes.iter() {
-            let mut own = self.purposes.get(purpose).unwrap_or(DatedSwitch::UNSET);
+            let mut own = self.purposes.get(purpose).unwrap_or(DatedToggle::UNSET);
             merge(&mut own, switch);
-            if own != DatedSwitch::UNSET {
+            if own != DatedToggle::UNSET {
                 self.purposes.set(purpose, own);
             }
         }
@@ -490,7 +510,7 @@ impl ConsentState {
 impl StoredRequestFacts {
     /// Returns whether the age is known, and below 18.
     pub fn is_minor(&self) -> bool {
-        is_child(self.age_band)
+        is_minor_age(self.age_band)
     }
 
     fn keep_younger_age(&mut self, other: &Self) {
@@ -501,21 +521,21 @@ impl StoredRequestFacts {
     }
 }
 
-fn is_child(age: AgeBand) -> bool {
+fn is_minor_age(age: AgeBand) -> bool {
     !matches!(age, AgeBand::Adult | AgeBand::Unknown)
 }
 
 /// Returns whether `age` is a child's, and `other` is higher or unknown.
 pub fn is_younger(age: AgeBand, other: AgeBand) -> bool {
-    is_child(age) && (!is_child(other) || age.lower_bound() < other.lower_bound())
+    is_minor_age(age) && (!is_minor_age(other) || age.lower_bound() < other.lower_bound())
 }
 
-/// Returns whether an answer may have replaced a refusal. Reopening a question does that just as a permission does. An
-/// erasure also leaves a timestamp on an open question, but it removes no refusal.
+/// Returns whether this answer may have overwritten a refusal: it is a permission, or the question was reset to
+/// unanswered after the last erasure.
 fn may_hide_refusal(answer: impl UserAnswer, at: UnixMillis, erased_at: UnixMillis) -> bool {
     match answer.meaning() {
         AnswerMeaning::Permits => true,
-        AnswerMeaning::Open => at > erased_at,
+        AnswerMeaning::Unanswered => at > erased_at,
         AnswerMeaning::Refuses => false,
     }
 }
@@ -523,11 +543,11 @@ fn may_hide_refusal(answer: impl UserAnswer, at: UnixMillis, erased_at: UnixMill
 /// The rule for when a refusal from another id or home replaces the user's own answer.
 #[derive(Clone, Copy)]
 enum RefusalRule {
-    /// It always does, and keeps its timestamp.
+    /// Always apply the refusal, with its own timestamp.
     Always,
-    /// It always does, and counts as given at this time at the earliest.
+    /// Always apply the refusal, dated no earlier than this time.
     Since(UnixMillis),
-    /// It does unless it is older than the user's own answer.
+    /// Apply the refusal unless the user's own answer is newer.
     UnlessOlder,
 }
 
@@ -543,8 +563,11 @@ impl RefusalRule {
             return;
         }
 
+        if matches!(self, Self::UnlessOlder) && other_at < *own_at {
+            return;
+        }
+
         *own_at = match self {
-            Self::UnlessOlder if other_at < *own_at => return,
             Self::Always | Self::UnlessOlder => other_at,
             Self::Since(earliest) => other_at.max(earliest),
         };
@@ -553,16 +576,16 @@ impl RefusalRule {
 }
 
 /// The facts that decide between an answer given at a former home and one given at the new home.
-struct AnswerOrder {
+struct AnswerPrecedence {
     erased_at: UnixMillis,
     /// Whether the user's last choice of any kind was made at the new home.
     has_chosen_since: bool,
-    /// Whether a later permission overrides a refusal that is stored here. It does for a renamed id, and for a user who
-    /// moves back, because the refusal had moved with that user.
-    is_return: bool,
+    /// Whether a newer permission may override a refusal stored here. True for a renamed id and for
+    /// a user who moves back, because the incoming state already includes that refusal.
+    permission_can_override: bool,
 }
 
-impl AnswerOrder {
+impl AnswerPrecedence {
     /// Merges one answer from the former home into the user's own.
     ///
     /// A refusal applies unless the user has given permission since. A permission only fills an unanswered question,
@@ -575,22 +598,21 @@ impl AnswerOrder {
         former_at: UnixMillis,
     ) {
         let former_wins = match (own.meaning(), former.meaning()) {
-            (AnswerMeaning::Open, AnswerMeaning::Refuses) => true,
+            (AnswerMeaning::Unanswered, AnswerMeaning::Refuses) => true,
             (_, AnswerMeaning::Refuses) => former_at >= *own_at,
-            (AnswerMeaning::Open, AnswerMeaning::Permits) => {
+            (AnswerMeaning::Unanswered, AnswerMeaning::Permits) => {
                 former_at >= *own_at && !self.has_chosen_since
             }
             (AnswerMeaning::Refuses, AnswerMeaning::Permits) => {
-                self.is_return && former_at > *own_at
+                self.permission_can_override && former_at > *own_at
             }
-            (AnswerMeaning::Permits, _) | (AnswerMeaning::Open, AnswerMeaning::Open) => {
-                former_at > *own_at
-            }
+            (AnswerMeaning::Permits, _)
+            | (AnswerMeaning::Unanswered, AnswerMeaning::Unanswered) => former_at > *own_at,
             _ => false,
         };
         if former_wins {
-            let is_open = former.meaning() == AnswerMeaning::Open;
-            *own = if is_open { T::OPEN } else { former };
+            let is_unanswered = former.meaning() == AnswerMeaning::Unanswered;
+            *own = if is_unanswered { T::UNANSWERED } else { former };
             *own_at = former_at.max(*own_at);
         }
 

@@ -8,20 +8,20 @@ use bailiwick_proto::store::PurposeSwitch;
 
 /// A switch, with the time at which the user set it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct DatedSwitch {
+pub(crate) struct DatedToggle {
     pub(crate) toggle: Toggle,
     pub(crate) at: UnixMillis,
 }
 
-impl DatedSwitch {
+impl DatedToggle {
     pub(crate) const UNSET: Self = Self { toggle: Toggle::Unset, at: UnixMillis(0) };
 }
 
 /// The switches that a user has set, or that a change sets. Feeds have no switch here.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct PurposeSwitches {
-    advertising: Option<DatedSwitch>,
-    notification: Option<DatedSwitch>,
+    advertising: Option<DatedToggle>,
+    notification: Option<DatedToggle>,
 }
 
 impl PurposeSwitches {
@@ -32,12 +32,12 @@ impl PurposeSwitches {
     /// Returns the switches that a request sets at this time.
     pub fn new(advertising: Option<Toggle>, notification: Option<Toggle>, at: UnixMillis) -> Self {
         Self {
-            advertising: advertising.map(|toggle| DatedSwitch { toggle, at }),
-            notification: notification.map(|toggle| DatedSwitch { toggle, at }),
+            advertising: advertising.map(|toggle| DatedToggle { toggle, at }),
+            notification: notification.map(|toggle| DatedToggle { toggle, at }),
         }
     }
 
-    pub(crate) fn get(self, purpose: ListPurpose) -> Option<DatedSwitch> {
+    pub(crate) fn get(self, purpose: ListPurpose) -> Option<DatedToggle> {
         match purpose {
             ListPurpose::Advertising => self.advertising,
             ListPurpose::Notification => self.notification,
@@ -45,7 +45,7 @@ impl PurposeSwitches {
         }
     }
 
-    pub(crate) fn set(&mut self, purpose: ListPurpose, switch: DatedSwitch) {
+    pub(crate) fn set(&mut self, purpose: ListPurpose, switch: DatedToggle) {
         match purpose {
             ListPurpose::Advertising => self.advertising = Some(switch),
             ListPurpose::Notification => self.notification = Some(switch),
@@ -53,12 +53,12 @@ impl PurposeSwitches {
         }
     }
 
-    pub(crate) fn iter(self) -> impl Iterator<Item = (ListPurpose, DatedSwitch)> {
+    pub(crate) fn iter(self) -> impl Iterator<Item = (ListPurpose, DatedToggle)> {
         Self::PURPOSES.into_iter().filter_map(move |purpose| Some((purpose, self.get(purpose)?)))
     }
 
     /// Returns the switches that `is_kept` accepts.
-    pub(crate) fn select(self, is_kept: impl Fn(ListPurpose, DatedSwitch) -> bool) -> Self {
+    pub(crate) fn select(self, is_kept: impl Fn(ListPurpose, DatedToggle) -> bool) -> Self {
         let mut kept = Self::default();
         for (purpose, switch) in self.iter().filter(|(purpose, it)| is_kept(*purpose, *it)) {
             kept.set(purpose, switch);
@@ -79,7 +79,7 @@ impl PurposeSwitches {
     pub(crate) fn from_names_off(names: &[String], at: UnixMillis) -> Self {
         let mut switches = Self::default();
         for purpose in names.iter().filter_map(|name| name.parse().ok()) {
-            switches.set(purpose, DatedSwitch { toggle: Toggle::Off, at });
+            switches.set(purpose, DatedToggle { toggle: Toggle::Off, at });
         }
         switches
     }
@@ -88,7 +88,7 @@ impl PurposeSwitches {
         let mut switches = Self::default();
         for row in rows {
             let switch =
-                DatedSwitch { toggle: row.toggle.parse()?, at: UnixMillis(row.answered_ms) };
+                DatedToggle { toggle: row.toggle.parse()?, at: UnixMillis(row.answered_ms) };
             switches.set(row.purpose.parse()?, switch);
         }
         Ok(switches)

@@ -4,9 +4,9 @@ use bailiwick_core::policy::{PersonalizationToggle as Toggle, Service};
 
 use super::*;
 
-fn choose(known: &KnownUser, consent: &str, at: i64) -> KnownUser {
+fn choose(known: &UserPrivacyState, consent: &str, at: i64) -> UserPrivacyState {
     let consent = Some(consent.parse().unwrap());
-    let patch = ConsentPatch { consent, asked_at: UnixMillis(at), ..ConsentPatch::default() };
+    let patch = ConsentPatch { consent, requested_at: UnixMillis(at), ..ConsentPatch::default() };
     known.merge(UserClaim::App(&patch)).unwrap()
 }
 
@@ -37,10 +37,11 @@ fn only_a_later_answer_of_the_user_replaces_a_refusal() {
         ("granted", 9, "none", Some(8), "granted"),
         ("refused", 9, "none", Some(10), "refused"),
     ] {
-        let former = choose(&KnownUser::default(), old, asked_ms);
-        let erased = KnownUser { erased_at: erased_ms.map(UnixMillis), ..Default::default() };
+        let former = choose(&UserPrivacyState::default(), old, asked_ms);
+        let erased =
+            UserPrivacyState { erased_at: erased_ms.map(UnixMillis), ..Default::default() };
         // A move first joins all former homes.
-        let former = KnownUser::default().merge(UserClaim::Arrival(&former)).unwrap();
+        let former = UserPrivacyState::default().merge(UserClaim::Arrival(&former)).unwrap();
         let merged = choose(&erased, new, 5).merge(UserClaim::Arrival(&former)).unwrap();
         assert_eq!(merged.choices.consent.to_string(), expected, "{old} {new} {erased_ms:?}");
     }
@@ -48,10 +49,10 @@ fn only_a_later_answer_of_the_user_replaces_a_refusal() {
 
 #[test]
 fn a_user_who_returns_brings_a_later_consent_along() {
-    let refused = choose(&KnownUser::default(), "refused", 5);
+    let refused = choose(&UserPrivacyState::default(), "refused", 5);
     let left = refused.merge(UserClaim::Departure(UnixMillis(6))).unwrap();
     for (granted_ms, expected) in [(5, Consent::Refused), (9, Consent::Granted)] {
-        let abroad = choose(&KnownUser::default(), "granted", granted_ms);
+        let abroad = choose(&UserPrivacyState::default(), "granted", granted_ms);
         assert_eq!(left.merge(UserClaim::Arrival(&abroad)).unwrap().choices.consent, expected);
     }
 }
@@ -59,16 +60,16 @@ fn a_user_who_returns_brings_a_later_consent_along() {
 #[test]
 fn an_answer_to_another_question_does_not_renew_a_consent() {
     let toggle = Some(Toggle::On);
-    let switch = ConsentPatch { toggle, asked_at: UnixMillis(9), ..ConsentPatch::default() };
-    let here = choose(&KnownUser::default(), "granted", 2).merge(UserClaim::App(&switch));
-    let former = choose(&KnownUser::default(), "withdrawn", 5);
+    let switch = ConsentPatch { toggle, requested_at: UnixMillis(9), ..ConsentPatch::default() };
+    let here = choose(&UserPrivacyState::default(), "granted", 2).merge(UserClaim::App(&switch));
+    let former = choose(&UserPrivacyState::default(), "withdrawn", 5);
     let merged = here.unwrap().merge(UserClaim::Arrival(&former)).unwrap().choices;
     assert_eq!((merged.consent, merged.toggle), (Consent::Withdrawn, Toggle::On));
 }
 
 #[test]
 fn only_a_later_token_with_an_age_makes_a_child_an_adult() {
-    let child = KnownUser::default().merge(UserClaim::Token(&state_age("13", 5))).unwrap();
+    let child = UserPrivacyState::default().merge(UserClaim::Token(&state_age("13", 5))).unwrap();
     let age_after = |claim| child.merge(claim).unwrap().facts.unwrap().age_band.to_string();
     let [late, silent, later] = [("18+", 4), ("unknown", 6), ("18+", 6)];
     let [late, silent, later] = [late, silent, later].map(|(age, at)| state_age(age, at));
@@ -80,10 +81,10 @@ fn only_a_later_token_with_an_age_makes_a_child_an_adult() {
 
 #[test]
 fn a_guest_obeys_its_account_and_an_account_only_the_later_word_of_its_guest() {
-    let nobody = KnownUser::default();
+    let nobody = UserPrivacyState::default();
     let refusing = choose(&nobody, "refused", 5);
     let granting = choose(&nobody, "granted", 7);
-    let consent_after = |own: &KnownUser, claim| own.merge(claim).unwrap().choices.consent;
+    let consent_after = |own: &UserPrivacyState, claim| own.merge(claim).unwrap().choices.consent;
     assert_eq!(consent_after(&granting, UserClaim::Account(&refusing)), Consent::Refused);
     assert_eq!(consent_after(&granting, UserClaim::Guest(&refusing)), Consent::Granted);
     let earlier = choose(&nobody, "granted", 3);
@@ -95,18 +96,20 @@ fn a_guest_obeys_its_account_and_an_account_only_the_later_word_of_its_guest() {
 
 #[test]
 fn neither_a_hint_nor_the_token_of_a_guest_raises_an_age() {
-    let child = KnownUser::default().merge(UserClaim::Token(&state_age("13", 5))).unwrap();
+    let child = UserPrivacyState::default().merge(UserClaim::Token(&state_age("13", 5))).unwrap();
     let adult = StoredRequestFacts { home: "FR".parse().unwrap(), ..state_age("18+", 6) };
-    assert_eq!(child.merge(UserClaim::Hint(&adult)).unwrap(), child);
-    let guest = KnownUser { role: UserRole::Guest, ..KnownUser::default() };
+    assert_eq!(child.merge(UserClaim::RestrictOnly(&adult)).unwrap(), child);
+    let guest = UserPrivacyState { role: UserRole::Guest, ..UserPrivacyState::default() };
     let guest = guest.merge(UserClaim::Account(&child)).unwrap();
     assert_eq!(guest.merge(UserClaim::Token(&adult)).unwrap().facts, child.facts);
 }
 
 #[test]
 fn the_latest_reset_holds_but_that_of_a_device_wipes_no_account() {
-    let [early, late] =
-        [3, 7].map(|at| KnownUser { forgotten_at: Some(UnixMillis(at)), ..KnownUser::default() });
+    let [early, late] = [3, 7].map(|at| UserPrivacyState {
+        history_deleted_until: Some(UnixMillis(at)),
+        ..UserPrivacyState::default()
+    });
     for claim in [UserClaim::Arrival, UserClaim::OtherHome, UserClaim::Account] {
         assert_eq!(early.merge(claim(&late)).unwrap(), late);
         assert_eq!(late.merge(claim(&early)).unwrap(), late);
@@ -116,16 +119,17 @@ fn the_latest_reset_holds_but_that_of_a_device_wipes_no_account() {
 
 #[test]
 fn only_a_permission_ends_a_departure() {
-    let left = KnownUser::default().merge(UserClaim::Departure(UnixMillis(5))).unwrap();
-    assert_eq!(left.judge(Datum::from_request(None)).choices.toggle, Toggle::Off);
-    assert!(choose(&left, "withdrawn", 6).is_gone());
-    assert!(!choose(&left, "granted", 6).is_gone());
+    let left = UserPrivacyState::default().merge(UserClaim::Departure(UnixMillis(5))).unwrap();
+    assert_eq!(left.check_access(DataOrigin::from_request(None)).choices.toggle, Toggle::Off);
+    assert!(choose(&left, "withdrawn", 6).is_moved_or_erased());
+    assert!(!choose(&left, "granted", 6).is_moved_or_erased());
 }
 
 #[test]
 fn an_imports_refusal_under_an_erased_id_reaches_its_new_name() {
-    let erased = KnownUser { erased_at: Some(UnixMillis(50)), ..KnownUser::default() };
-    let renamed = KnownUser::default().merge(UserClaim::FormerId(&erased)).unwrap();
+    let erased =
+        UserPrivacyState { erased_at: Some(UnixMillis(50)), ..UserPrivacyState::default() };
+    let renamed = UserPrivacyState::default().merge(UserClaim::FormerId(&erased)).unwrap();
     let facts = state_age("18+", 0);
     let former =
         erased.merge(UserClaim::Import(&facts, state_consent(Consent::Withdrawn))).unwrap();
@@ -140,8 +144,8 @@ fn an_imports_refusal_under_an_erased_id_reaches_its_new_name() {
 
 #[test]
 fn a_false_link_withdraws_what_a_stranger_may_have_answered_until_the_next_answer() {
-    let withdraw = |known: &KnownUser| known.merge(UserClaim::FalseLink).unwrap();
-    let silent = KnownUser::default();
+    let withdraw = |known: &UserPrivacyState| known.merge(UserClaim::FalseLink).unwrap();
+    let silent = UserPrivacyState::default();
     assert_eq!(withdraw(&silent), silent);
     let refuser = choose(&silent, "refused", 5);
     assert_eq!(withdraw(&refuser), refuser);
@@ -178,11 +182,12 @@ fn an_import_brings_each_refusal_and_lifts_none() {
         notification: on,
         ..state_consent(Consent::Granted)
     };
-    let import = |user: KnownUser, choices| user.merge(UserClaim::Import(&facts, choices)).unwrap();
+    let import =
+        |user: UserPrivacyState, choices| user.merge(UserClaim::Import(&facts, choices)).unwrap();
 
-    assert_eq!(import(KnownUser::default(), permissions).to_imported_choices(), permissions);
+    assert_eq!(import(UserPrivacyState::default(), permissions).to_imported_choices(), permissions);
     for order in [[refusals, permissions], [permissions, refusals]] {
-        let user = order.into_iter().fold(KnownUser::default(), import);
+        let user = order.into_iter().fold(UserPrivacyState::default(), import);
         assert_eq!(user.to_imported_choices(), refusals);
     }
 }

@@ -4,34 +4,37 @@ use bailiwick_base::injected_bug;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::{Consent, PersonalizationToggle as Toggle};
 
-use super::{BEFORE_ANY_CHOICE, ChoicesInForce, KnownUser};
+use super::{BEFORE_ANY_CHOICE, ChoicesInForce, UserPrivacyState};
 use crate::{AnswerMeaning, UserAnswer as _};
 
 /// Something about a user that is to be stored, linked or shown.
 #[derive(Debug, Clone, Copy)]
-pub struct Datum {
+pub struct DataOrigin {
     /// The time at which it happened.
     pub at: UnixMillis,
-    pub source: DatumSource,
+    pub source: DataSource,
 }
 
-impl Datum {
+impl DataOrigin {
     /// Returns the datum of a request about the present, such as a list, a login or new interests.
-    pub fn from_request(issued_by: Option<UnixMillis>) -> Self {
+    pub fn from_request(issued_at_max: Option<UnixMillis>) -> Self {
         let at = UnixMillis(i64::MAX);
-        Self { at, source: DatumSource::Request { asked_at: at, issued_by, is_buffered: false } }
+        Self {
+            at,
+            source: DataSource::Request { requested_at: at, issued_at_max, is_buffered: false },
+        }
     }
 }
 
 /// The way by which a datum comes, or the place where it would be shown.
 #[derive(Debug, Clone, Copy)]
-pub enum DatumSource {
+pub enum DataSource {
     /// An app or a backend sends it.
     Request {
         /// The time at which the edge got the request. It is unknown up to [`BEFORE_ANY_CHOICE`].
-        asked_at: UnixMillis,
+        requested_at: UnixMillis,
         /// The latest time at which its token can have been issued.
-        issued_by: Option<UnixMillis>,
+        issued_at_max: Option<UnixMillis>,
         /// Whether it has waited for its group.
         is_buffered: bool,
     },
@@ -56,13 +59,13 @@ pub enum DatumSource {
 
 /// The fate of a datum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum DatumFate {
+pub enum DataDisposition {
     /// It may be stored and shown, as far as the law allows that with the verdict's choices.
     Kept,
     /// It is from before a login or a move, and belongs to the account or the new home.
     Late,
     /// Its token is from before an erasure. It may be counted, but begins no new profile.
-    Ownerless,
+    AggregateOnly,
     /// It is from before an erasure or a reset.
     Forgotten,
     /// It is not the account's to see.
@@ -71,79 +74,86 @@ pub enum DatumFate {
 
 /// The answer about a datum.
 #[derive(Debug, Clone, Copy)]
-pub struct DatumVerdict {
-    pub fate: DatumFate,
+pub struct AccessVerdict {
+    pub disposition: DataDisposition,
     /// The choices by which the law decides about it.
     pub choices: ChoicesInForce,
 }
 
-impl KnownUser {
+impl UserPrivacyState {
     /// Says whether a datum may be stored, linked or shown.
-    pub fn judge(&self, Datum { at, source }: Datum) -> DatumVerdict {
+    pub fn check_access(&self, DataOrigin { at, source }: DataOrigin) -> AccessVerdict {
         let mut choices = self.choices.to_in_force();
         let tombstone = self.tombstone.unwrap_or_default();
-        let is_forgotten = Some(at) <= self.forgotten_at.max(self.erased_at);
-        let forget_if = |is_due| if is_due { DatumFate::Forgotten } else { DatumFate::Kept };
-        let fate = match source {
-            DatumSource::Request { .. } if is_forgotten => DatumFate::Forgotten,
-            DatumSource::Request { asked_at, issued_by, is_buffered } => {
-                let asked_at = if asked_at <= BEFORE_ANY_CHOICE { at } else { asked_at };
-                return self.judge_request(at, asked_at, issued_by, is_buffered);
+        let is_forgotten = Some(at) <= self.history_deleted_until.max(self.erased_at);
+        let forget_if =
+            |is_due| if is_due { DataDisposition::Forgotten } else { DataDisposition::Kept };
+        let disposition = match source {
+            DataSource::Request { .. } if is_forgotten => DataDisposition::Forgotten,
+            DataSource::Request { requested_at, issued_at_max, is_buffered } => {
+                let requested_at =
+                    if requested_at <= BEFORE_ANY_CHOICE { at } else { requested_at };
+                return self.judge_request(at, requested_at, issued_at_max, is_buffered);
             }
-            DatumSource::Import(stated) => {
+            DataSource::Import(stated) => {
                 // A refusal that is not stored holds for its own lines.
                 if stated.meaning() == AnswerMeaning::Refuses {
                     choices.consent = stated;
                 }
                 forget_if(is_forgotten)
             }
-            DatumSource::Transfer if Some(at) <= self.forgotten_at => DatumFate::Forgotten,
-            DatumSource::Transfer if Some(at) <= self.handed_over_at => DatumFate::Late,
-            DatumSource::Transfer => DatumFate::Kept,
-            DatumSource::MovedBlock => forget_if(Some(at) <= self.erased_at),
-            DatumSource::Command { lacks_time, outlasts_reset } => {
+            DataSource::Transfer if Some(at) <= self.history_deleted_until => {
+                DataDisposition::Forgotten
+            }
+            DataSource::Transfer if Some(at) <= self.handed_over_at => DataDisposition::Late,
+            DataSource::Transfer => DataDisposition::Kept,
+            DataSource::MovedBlock => forget_if(Some(at) <= self.erased_at),
+            DataSource::Command { lacks_time, outlasts_reset } => {
                 let is_reset = tombstone.reset_until.is_some_and(|until| at <= until || lacks_time);
                 forget_if(is_reset && !outlasts_reset || at.0 <= tombstone.applied_ms)
             }
-            DatumSource::OwnDecision => forget_if(at.0 <= tombstone.applied_ms),
-            DatumSource::AccountExport if self.shown_until.is_some_and(|until| at > until) => {
-                DatumFate::Hidden
+            DataSource::OwnDecision => forget_if(at.0 <= tombstone.applied_ms),
+            DataSource::AccountExport if self.shown_until.is_some_and(|until| at > until) => {
+                DataDisposition::Hidden
             }
-            DatumSource::AccountExport => forget_if(
+            DataSource::AccountExport => forget_if(
                 !injected_bug!(ShowErasedDecisions)
                     && (Some(at) <= self.erased_at
-                        || tombstone.is_wished && at.0 <= tombstone.applied_ms),
+                        || tombstone.is_user_requested && at.0 <= tombstone.applied_ms),
             ),
         };
-        DatumVerdict { fate, choices }
+        AccessVerdict { disposition, choices }
     }
 
     fn judge_request(
         &self,
         at: UnixMillis,
-        asked_at: UnixMillis,
-        issued_by: Option<UnixMillis>,
+        requested_at: UnixMillis,
+        issued_at_max: Option<UnixMillis>,
         is_buffered: bool,
-    ) -> DatumVerdict {
+    ) -> AccessVerdict {
         let present = self.choices.to_in_force();
         let find_choices = |at| self.choices.earlier.find_choices(at).unwrap_or(present);
-        let is_token_old = issued_by.is_some() && issued_by < self.erased_at;
-        if is_token_old && self.is_gone() && !injected_bug!(BelieveOldToken) {
+        let is_token_old = issued_at_max.is_some() && issued_at_max < self.erased_at;
+        if is_token_old && self.is_moved_or_erased() && !injected_bug!(BelieveOldToken) {
             let choices = ChoicesInForce { toggle: Toggle::Off, ..present };
-            return DatumVerdict { fate: DatumFate::Ownerless, choices };
+            return AccessVerdict { disposition: DataDisposition::AggregateOnly, choices };
         }
         // A user who has moved away and back has left a tombstone that would drop what has waited all along.
         let left_at = self.tombstone.and_then(|it| it.moved_at).filter(|_| is_buffered);
         match self.handed_over_at.max(left_at) {
-            Some(end) if at.min(asked_at) <= end && !injected_bug!(DropLateEvents) => {
-                let then = find_choices(asked_at.min(end.plus_ms(-1)));
-                DatumVerdict { fate: DatumFate::Late, choices: then.add_refusals(&self.choices) }
+            Some(end) if at.min(requested_at) <= end && !injected_bug!(DropLateEvents) => {
+                let then = find_choices(requested_at.min(end.plus_ms(-1)));
+                AccessVerdict {
+                    disposition: DataDisposition::Late,
+                    choices: then.add_refusals(&self.choices),
+                }
             }
-            _ if is_buffered => DatumVerdict {
-                fate: DatumFate::Kept,
-                choices: present.restrict(find_choices(asked_at)),
+            _ if is_buffered => AccessVerdict {
+                disposition: DataDisposition::Kept,
+                choices: present.restrict(find_choices(requested_at)),
             },
-            _ => DatumVerdict { fate: DatumFate::Kept, choices: present },
+            _ => AccessVerdict { disposition: DataDisposition::Kept, choices: present },
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use bailiwick_proto::store::{BasketKeyRow, BasketLine, BasketRow, JointBuyers};
+use bailiwick_proto::store::{BasketKeyRecord, BasketLine, BasketRecord, JointBuyers};
 use bailiwick_raft::store::machine::KeyValue;
 use bytes::Bytes;
 
@@ -48,13 +48,13 @@ pub(crate) enum BasketBuyer {
 /// The records with the highest keys, which are those of the last days. Within a day, keys are in a random order.
 #[derive(Default)]
 struct NewestBaskets {
-    rows: BTreeMap<Bytes, BasketRow>,
+    rows: BTreeMap<Bytes, BasketRecord>,
     line_count: usize,
     is_full: bool,
 }
 
 impl NewestBaskets {
-    fn add_row(&mut self, at: Bytes, row: BasketRow, lines_max: usize) {
+    fn add_row(&mut self, at: Bytes, row: BasketRecord, lines_max: usize) {
         self.line_count += count_lines(&row);
         self.rows.insert(at, row);
         while self.line_count > lines_max
@@ -66,7 +66,7 @@ impl NewestBaskets {
     }
 }
 
-fn count_lines(row: &BasketRow) -> usize {
+fn count_lines(row: &BasketRecord) -> usize {
     row.lines.len() + row.joint_buyers.len() + row.counters.len()
 }
 
@@ -78,7 +78,7 @@ fn read_basket_keys(
     for (at, value) in scan_all(reader, &UsersRecordKind::BasketKey.prefix())? {
         let Some((day, _)) = UsersRecordKind::BasketKey.read_day_part(&at) else { continue };
         let unwrap =
-            |row: BasketKeyRow| cipher.unwrap_basket_key(day, &row.key.unwrap_or_default());
+            |row: BasketKeyRecord| cipher.unwrap_basket_key(day, &row.key.unwrap_or_default());
         match decode_record(&value).and_then(unwrap) {
             Ok(key) => keys.extend([(day, key)]),
             Err(error) => tracing::warn!(%error, "the lists lack one day's aggregate orders"),
@@ -91,7 +91,7 @@ fn open_basket(
     cipher: &RecordCipher,
     keys: &BTreeMap<u32, DataKey>,
     KeyValue { key: at, value }: &KeyValue,
-) -> Option<BasketRow> {
+) -> Option<BasketRecord> {
     let (counted_day, name) = UsersRecordKind::Basket.read_day_part(at)?;
     let key_day = name.get(HASH_BYTES..).and_then(|rest| rest.try_into().ok());
     let key = keys.get(&key_day.map_or(counted_day, u32::from_be_bytes))?;
@@ -104,7 +104,7 @@ fn read_newest_baskets(
     reader: &RecordReader,
     cipher: &RecordCipher,
     lines_max: usize,
-) -> Result<impl Iterator<Item = (Bytes, BasketRow)>, UserReadError> {
+) -> Result<impl Iterator<Item = (Bytes, BasketRecord)>, UserReadError> {
     let keys = read_basket_keys(reader, cipher)?;
     let prefix = UsersRecordKind::Basket.prefix();
     let mut of_shop = NewestBaskets::default();
@@ -165,7 +165,7 @@ pub(super) fn read_baskets(
             0 => BasketBuyer::Former,
             _ => BasketBuyer::Unproven,
         };
-        let BasketRow { lines, line_count, order_day, is_unconfirmed, .. } = row;
+        let BasketRecord { lines, line_count, order_day, is_unconfirmed, .. } = row;
         counts.baskets.push(CountedBasket {
             lines: lines.into(),
             line_count,

@@ -1,7 +1,7 @@
 //! Reads the cases of the desk, and the complaints behind them.
 
 use bailiwick_core::pinned::Pinned;
-use bailiwick_proto::store::{CaseRow, ComplaintRow};
+use bailiwick_proto::store::{CaseRecord, ComplaintRecord};
 use bailiwick_proto::v1;
 
 use super::{RecordReader, UserReadError, UserReader, scan_all};
@@ -18,7 +18,7 @@ pub struct StoredCase {
     pub user: UserKey,
     pub id: [u8; 16],
     /// Its content.
-    pub row: CaseRow,
+    pub row: CaseRecord,
 }
 
 /// Reads the cases of one user, or all of a group.
@@ -48,7 +48,7 @@ pub fn read_complaints(
     let mut found = Vec::new();
     if let Some(rows) = UserReader::open(reader, cipher, user, HeadDetail::Choices)? {
         for (key, value) in rows.read_records(UsersRecordKind::Complaint)? {
-            found.extend(rows.open_record::<ComplaintRow>(&key, &value)?.complaint);
+            found.extend(rows.open_record::<ComplaintRecord>(&key, &value)?.complaint);
         }
     }
     found.sort_by(|one, other| other.at.cmp(&one.at));

@@ -3,7 +3,7 @@
 use bailiwick_core::ids::{ItemId, UnixMillis};
 use bailiwick_core::limits::EVENTS_MAX;
 use bailiwick_core::time::DAY_MS;
-use bailiwick_proto::store::CounterRow;
+use bailiwick_proto::store::CounterRecord;
 
 use super::baskets::{CountedBasket, read_baskets};
 use super::{RecordReader, UserReadError, scan_all};
@@ -64,7 +64,7 @@ pub struct GroupCounts {
 }
 
 impl GroupCount {
-    pub(super) fn from_record(row: &CounterRow) -> Self {
+    pub(super) fn from_record(row: &CounterRecord) -> Self {
         Self {
             users: row.people.max(row.day_best),
             linked_users: row.people,
@@ -98,12 +98,12 @@ impl GroupCounts {
         for kind in [UsersRecordKind::Counter, UsersRecordKind::Pair, UsersRecordKind::KindCounter]
         {
             for (key, value) in scan_all(reader, &kind.prefix())? {
-                let Ok(mut row) = decode_record::<CounterRow>(&value) else { continue };
+                let Ok(mut row) = decode_record::<CounterRecord>(&value) else { continue };
                 if scope == CountScope::Shareable {
                     let part = row.shareable.unwrap_or_default();
-                    row = CounterRow { joint_people: row.joint_people, ..*part };
+                    row = CounterRecord { joint_people: row.joint_people, ..*part };
                 }
-                let weigh = |row: &CounterRow| GroupCount {
+                let weigh = |row: &CounterRecord| GroupCount {
                     weight: weighting.weigh_counter(row) as f32,
                     unplayed: (row.weight - weighting.weigh_counter(row)) as f32,
                     ..GroupCount::from_record(row)

@@ -5,7 +5,9 @@ use std::ops::Bound;
 use bailiwick_core::ids::{DomainId, IdError, UnixMillis};
 use bailiwick_core::policy::LimitKind;
 use bailiwick_core::time::{DAY_MS, compute_deadline};
-use bailiwick_proto::store::{self, ErasedLearning, ErasureRow, LinkedErasure, Sealed, UserRole};
+use bailiwick_proto::store::{
+    self, ErasedLearning, ErasureRecord, LinkedErasure, Sealed, UserRole,
+};
 
 use super::{RECORDS_PER_PAGE, RecordReader, UserReadError, read_tombstone};
 use crate::crypto::UserKey;
@@ -17,7 +19,7 @@ use crate::records::schema::{UsersRecordKind, dedup_hash_key, erasure_record_key
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ErasureProgress {
     /// The time of the request.
-    pub asked_at: UnixMillis,
+    pub requested_at: UnixMillis,
     /// The time at which the erasure was applied, by the leader's clock.
     pub erased_at: UnixMillis,
     /// The index of the erasure in the group's log.
@@ -50,7 +52,7 @@ pub fn read_erasure(
     receipt: &[u8; 32],
 ) -> Result<Option<ErasureProgress>, UserReadError> {
     let Some(row) = reader.get(&erasure_record_key(receipt))? else { return Ok(None) };
-    row_to_progress(decode_record(&row)?).map(Some)
+    record_to_progress(decode_record(&row)?).map(Some)
 }
 
 /// Reads the erasures of a group that `is_wanted` accepts. One that can't be read is left out.
@@ -59,14 +61,14 @@ pub fn list_erasures(
     is_wanted: impl Fn(&ErasureProgress) -> bool,
 ) -> Result<Vec<ErasureProgress>, UserReadError> {
     let mut found = Vec::new();
-    visit_erasures(reader, |row| found.extend(row_to_progress(row).ok().filter(&is_wanted)))?;
+    visit_erasures(reader, |row| found.extend(record_to_progress(row).ok().filter(&is_wanted)))?;
     Ok(found)
 }
 
 /// Reads a page at a time, since each login leaves an erasure.
 fn visit_erasures(
     reader: &RecordReader,
-    mut visit: impl FnMut(ErasureRow),
+    mut visit: impl FnMut(ErasureRecord),
 ) -> Result<(), UserReadError> {
     let prefix = UsersRecordKind::Erasure.prefix();
     let mut after = None::<bytes::Bytes>;
@@ -90,7 +92,7 @@ pub fn read_last_erasure(
     Ok(read_tombstone(reader, user)?.map(|row| UnixMillis(row.asked_ms)))
 }
 
-fn row_to_progress(row: ErasureRow) -> Result<ErasureProgress, UserReadError> {
+fn record_to_progress(row: ErasureRecord) -> Result<ErasureProgress, UserReadError> {
     let days = Some(row.deadline_days)
         .filter(|days| *days > 0)
         .unwrap_or(LimitKind::ErasureDays.built_in());
@@ -101,7 +103,7 @@ fn row_to_progress(row: ErasureRow) -> Result<ErasureProgress, UserReadError> {
     let former_homes = row.slices.iter().filter(|slice| slice.is_former_home);
     Ok(ErasureProgress {
         former_homes: former_homes.map(|slice| slice.domain.parse()).collect::<Result<_, _>>()?,
-        asked_at: UnixMillis(row.asked_ms),
+        requested_at: UnixMillis(row.asked_ms),
         erased_at: UnixMillis(row.erased_ms),
         log_index: row.log_index,
         due_at: row
@@ -134,7 +136,7 @@ pub fn count_departures(
 ) -> Result<ErasureCounts, UserReadError> {
     let mut found = ErasureCounts::default();
     if let Some(row) = reader.get(&UsersRecordKind::Departures.prefix())? {
-        let store::DeparturesRow { spans, .. } = decode_record(&row)?;
+        let store::DeparturesRecord { spans, .. } = decode_record(&row)?;
         if spans.iter().any(|span| (span.from_ms..span.until_ms).contains(&since.0)) {
             found.count_user(ErasedLearning::Perhaps);
         }

@@ -142,7 +142,7 @@ impl<'a> EventReader<'a> {
     /// Returns whether an event with the same id, but another item or kind, is stored. An undone one is the same.
     pub fn has_other_event(&self, event: &UserEvent) -> Result<bool, UserReadError> {
         Ok(self.find_event(&event.id)?.is_some_and(|stored| {
-            stored.item != event.item || stored.meant_kind() != event.meant_kind()
+            stored.item != event.item || stored.target_kind() != event.target_kind()
         }))
     }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use bailiwick_proto::store::LogHeadRow;
+use bailiwick_proto::store::LogHeadRecord;
 
 use super::{RecordReader, UserReadError, scan_all};
 use crate::records::record_cipher::decode_record;
@@ -12,7 +12,7 @@ use crate::records::schema::{UsersRecordKind, log_head_key};
 pub fn read_log_heads(
     reader: &RecordReader,
     prefix: &str,
-) -> Result<BTreeMap<String, LogHeadRow>, UserReadError> {
+) -> Result<BTreeMap<String, LogHeadRecord>, UserReadError> {
     let to_name =
         |key: &[u8]| UsersRecordKind::LogHead.read_name(key).unwrap_or_default().to_owned();
     let rows = scan_all(reader, &log_head_key(prefix))?;

@@ -1,7 +1,7 @@
 //! Reads the links between an account and its guests.
 
 use bailiwick_core::ids::UnixMillis;
-use bailiwick_proto::store::MergedRow;
+use bailiwick_proto::store::MergedRecord;
 use bailiwick_raft::types::LogVersion;
 
 use super::{RECORDS_PER_PAGE, RecordReader, UserReadError, UserReader};
@@ -39,7 +39,7 @@ pub fn read_merged_users(
     }
     let rows = UserReader::open(reader, cipher, user, HeadDetail::Choices)?;
     let Some(rows) = rows else { return Ok(MergedUsers::default()) };
-    let MergedRow { account, guests, first_guest, is_renamed, renamed_ms, .. } =
+    let MergedRecord { account, guests, first_guest, is_renamed, renamed_ms, .. } =
         rows.read_record(UsersRecordKind::Merged)?.unwrap_or_default();
     // Before log version 16, the head names no newest id.
     let is_checked = reader.log_version() >= LogVersion::CHECKED_LINKS;

@@ -16,7 +16,8 @@ pub fn read_moving_profile(
     cipher: &RecordCipher,
     user: &UserKey,
 ) -> Result<Pinned<MovingProfile>, UserReadError> {
-    let forgotten_at = read_any_tombstone(reader, user)?.as_ref().and_then(find_forgotten_at);
+    let history_deleted_until =
+        read_any_tombstone(reader, user)?.as_ref().and_then(find_forgotten_at);
     let rows = UserReader::open(reader, cipher, user, HeadDetail::Counts)?;
     let head = rows.map(|rows| rows.head).unwrap_or_default();
     let build_entry = |item: &str, at_ms, kind: EventKind| Interaction {
@@ -33,7 +34,7 @@ pub fn read_moving_profile(
         entries: entries.cloned().collect(),
         follows: follows.map(|it| build_entry(&it.item, it.at_ms, EventKind::Follow)).collect(),
         older: older.map(|(item, at_ms)| build_entry(item, at_ms, EventKind::View)).collect(),
-        forgotten_ms: forgotten_at.map(|at| at.0),
+        forgotten_ms: history_deleted_until.map(|at| at.0),
         interests_ms: head.interests_ms,
         counted_items: Vec::new(),
     };

@@ -1,7 +1,7 @@
 //! Reads the deduplication hashes of orders.
 
 use bailiwick_core::ids::EventId;
-use bailiwick_proto::store::{LineState, MarkedLine, OrderMarkRow, OrderSpanRow};
+use bailiwick_proto::store::{LineState, MarkedLine, OrderMarkRecord, OrderSpanRecord};
 
 use super::{EventReader, RecordReader, UserReadError, read_salt};
 use crate::commands::anonymous_events::hash_counted_event;
@@ -20,11 +20,11 @@ pub fn read_line_states(
         lines.iter().map(|line| reader.get(&UsersRecordKind::OrderHash.named_key(&line.hash)));
     let dedup_hashes: Vec<_> = dedup_hashes.collect();
     let span = reader.get(&UsersRecordKind::OrderSpan.prefix())?;
-    let span: Option<OrderSpanRow> = span.map(|row| decode_record(&row)).transpose()?;
+    let span: Option<OrderSpanRecord> = span.map(|row| decode_record(&row)).transpose()?;
     let mut states = Vec::new();
     for (line, dedup_hash) in lines.iter().zip(dedup_hashes) {
         let is_expired = span.is_some_and(|it| (it.first_day..=it.last_day).contains(&line.day));
-        let row = dedup_hash?.map(|row| decode_record::<OrderMarkRow>(&row)).transpose()?;
+        let row = dedup_hash?.map(|row| decode_record::<OrderMarkRecord>(&row)).transpose()?;
         states.push(match row.unwrap_or_default().state() {
             LineState::New | LineState::Claimed if is_expired => LineState::Counted,
             state => state,
@@ -43,7 +43,7 @@ pub fn read_former_states(
         lines.iter().map(|line| reader.get(&UsersRecordKind::OrderHash.named_key(&line.hash)));
     let mut states = Vec::new();
     for row in rows.collect::<Vec<_>>() {
-        let row = row?.map(|row| decode_record::<OrderMarkRow>(&row)).transpose()?;
+        let row = row?.map(|row| decode_record::<OrderMarkRecord>(&row)).transpose()?;
         let row = row.filter(|row| !row.is_renumbered && row.state() != LineState::Claimed);
         states.push(row.unwrap_or_default().state());
     }

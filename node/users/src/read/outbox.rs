@@ -1,7 +1,7 @@
 //! Reads the outbox, and what its messages need of a user.
 
 use bailiwick_core::ids::DomainId;
-use bailiwick_proto::store::{ForwardingAddress, MergedRow, OutboxRow, Sealed, SlicesRow};
+use bailiwick_proto::store::{ForwardingAddress, MergedRecord, OutboxRecord, Sealed, SlicesRecord};
 use bytes::Bytes;
 
 use super::{
@@ -16,7 +16,7 @@ use crate::records::schema::UsersRecordKind;
 
 /// Some records of a group's outbox. One that can't be read is left out.
 pub struct OutboxPage {
-    pub rows: Vec<OutboxRow>,
+    pub rows: Vec<OutboxRecord>,
     /// The key after which the next page begins. `None` at the end.
     pub next: Option<Bytes>,
 }
@@ -37,7 +37,7 @@ pub fn read_outbox_page(
 pub fn read_user_outbox(
     reader: &RecordReader,
     user: &UserKey,
-) -> Result<Vec<OutboxRow>, UserReadError> {
+) -> Result<Vec<OutboxRecord>, UserReadError> {
     let rows = scan_all(reader, &UsersRecordKind::Outbox.user_record_key(user))?;
     Ok(rows.iter().filter_map(|(_, value)| decode_record(value).ok()).collect())
 }
@@ -51,9 +51,10 @@ pub fn read_sealed_name(
     let Some(rows) = UserReader::open(reader, cipher, user, HeadDetail::Choices)? else {
         return Ok(None);
     };
-    let of_merge = rows.read_record::<MergedRow>(UsersRecordKind::Merged)?.and_then(|row| row.name);
+    let of_merge =
+        rows.read_record::<MergedRecord>(UsersRecordKind::Merged)?.and_then(|row| row.name);
     Ok(of_merge
-        .or(rows.read_record::<SlicesRow>(UsersRecordKind::Slices)?.and_then(|row| row.name)))
+        .or(rows.read_record::<SlicesRecord>(UsersRecordKind::Slices)?.and_then(|row| row.name)))
 }
 
 /// Reads the notes about a user's slices and moves.
@@ -61,9 +62,9 @@ pub fn read_move_notes(
     reader: &RecordReader,
     cipher: &RecordCipher,
     user: &UserKey,
-) -> Result<SlicesRow, UserReadError> {
+) -> Result<SlicesRecord, UserReadError> {
     let Some(rows) = UserReader::open(reader, cipher, user, HeadDetail::Choices)? else {
-        return Ok(SlicesRow::default());
+        return Ok(SlicesRecord::default());
     };
     Ok(rows.read_record(UsersRecordKind::Slices)?.unwrap_or_default())
 }

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use bailiwick_core::pinned::Pinned;
-use bailiwick_proto::store::{Expire, KeyRenewal, ScanRow, UserRole};
+use bailiwick_proto::store::{Expire, KeyRenewal, ScanRecord, UserRole};
 use bailiwick_raft::store::StoreError;
 use bailiwick_raft::store::machine::KeyValue;
 use bailiwick_raft::types::LogVersion;
@@ -200,7 +200,7 @@ pub fn list_expired_records(
 }
 
 /// Reads the result of the group's last expiry.
-pub fn read_last_scan(reader: &RecordReader) -> Result<Option<ScanRow>, UserReadError> {
+pub fn read_last_scan(reader: &RecordReader) -> Result<Option<ScanRecord>, UserReadError> {
     let row = reader.get(&UsersRecordKind::Scan.prefix())?;
     Ok(row.map(|row| decode_record(&row)).transpose()?)
 }

@@ -2,7 +2,7 @@
 
 use bailiwick_core::report::{CensusCell, PeopleSketch, RevenueTally};
 use bailiwick_proto::store::{
-    CensusLabel, ExposureLabel, ExposureRow, ListLabel, TallyRow, TestStateRow,
+    CensusLabel, ExposureLabel, ExposureRecord, ListLabel, TallyRecord, TestStateRecord,
 };
 
 use super::{RecordReader, UserReadError, scan_all};
@@ -10,7 +10,8 @@ use crate::StoredTally;
 use crate::records::record_cipher::decode_record;
 use crate::records::schema::{UsersRecordKind, exposure_prefix, test_state_key};
 use crate::records::tally::{
-    TallyPeriod, census_key, key_to_cell, row_to_census, row_to_revenue, tally_key, words_to_people,
+    TallyPeriod, census_key, key_to_cell, record_to_census, record_to_revenue, tally_key,
+    words_to_people,
 };
 
 /// Returns the cells of one period.
@@ -20,7 +21,7 @@ pub fn read_tallies(
 ) -> Result<Vec<(ListLabel, StoredTally)>, UserReadError> {
     let mut cells = Vec::new();
     for (key, value) in scan_all(reader, &tally_key(period, &ListLabel::default()))? {
-        let tally = decode_record::<TallyRow>(&value)?.into();
+        let tally = decode_record::<TallyRecord>(&value)?.into();
         cells.extend(key_to_cell(UsersRecordKind::Tally, &key).map(|cell| (cell, tally)));
     }
     Ok(cells)
@@ -32,7 +33,7 @@ pub fn read_revenue(
 ) -> Result<Vec<(ListLabel, RevenueTally)>, UserReadError> {
     let mut cells = Vec::new();
     for (key, value) in scan_all(reader, &UsersRecordKind::Revenue.prefix())? {
-        let tally = row_to_revenue(decode_record(&value)?);
+        let tally = record_to_revenue(decode_record(&value)?);
         cells.extend(key_to_cell(UsersRecordKind::Revenue, &key).map(|cell| (cell, tally)));
     }
     Ok(cells)
@@ -44,7 +45,7 @@ pub fn read_census(
     day: u32,
 ) -> Result<Vec<(CensusLabel, CensusCell)>, UserReadError> {
     let rows = scan_all(reader, &census_key(day, &CensusLabel::default()))?;
-    rows.iter().map(|(_, value)| Ok(row_to_census(decode_record(value)?))).collect()
+    rows.iter().map(|(_, value)| Ok(record_to_census(decode_record(value)?))).collect()
 }
 
 /// The exposure of one creator or item in one month.
@@ -64,7 +65,7 @@ pub fn read_exposure(
 ) -> Result<Vec<(u64, StoredExposure)>, UserReadError> {
     let mut found = Vec::new();
     for (key, value) in scan_all(reader, &exposure_prefix(month, label))? {
-        let ExposureRow { count, people, .. } = decode_record(&value)?;
+        let ExposureRecord { count, people, .. } = decode_record(&value)?;
         let exposure = StoredExposure { count, people: words_to_people(people) };
         found.extend(key.last_chunk().map(|subject| (u64::from_be_bytes(*subject), exposure)));
     }
@@ -75,7 +76,7 @@ pub fn read_exposure(
 pub fn read_test_state(
     reader: &RecordReader,
     experiment: u32,
-) -> Result<TestStateRow, UserReadError> {
+) -> Result<TestStateRecord, UserReadError> {
     let row = reader.get(&test_state_key(experiment))?;
     Ok(row.map(|row| decode_record(&row)).transpose()?.unwrap_or_default())
 }

@@ -2,7 +2,7 @@
 
 use bailiwick_core::ids::{ItemId, UnixMillis};
 use bailiwick_core::pinned::Pinned;
-use bailiwick_proto::store::{BlocksRow, FactsRow, WrappedKey};
+use bailiwick_proto::store::{BlocksRecord, FactsRecord, WrappedKey};
 use bytes::Bytes;
 
 use super::{
@@ -11,7 +11,7 @@ use super::{
 use crate::crypto::{DataKey, SealError, UserKey};
 use crate::records::head::{HeadDetail, UserHead};
 use crate::records::schema::{UsersRecordKind, VersionedRecord};
-use crate::{ConsentState, RecordCipher, StoredRequestFacts};
+use crate::{PrivacyChoices, RecordCipher, StoredRequestFacts};
 
 /// The records of one user, with the key that opens them.
 pub(super) struct UserReader<'a> {
@@ -31,43 +31,43 @@ impl<'a> UserReader<'a> {
         user: &UserKey,
         detail: HeadDetail,
     ) -> Result<Option<Self>, UserReadError> {
-        let Some(row) = reader.get(&UsersRecordKind::Key.user_record_key(user))? else {
+        let Some(record) = reader.get(&UsersRecordKind::Key.user_record_key(user))? else {
             return Ok(None);
         };
-        Self::from_key_record(reader, cipher, user, &row, detail)
+        Self::from_key_record(reader, cipher, user, &record, detail)
     }
 
     pub(super) fn from_key_record(
         reader: &'a RecordReader,
         cipher: &'a RecordCipher,
         user: &UserKey,
-        row: &[u8],
+        record: &[u8],
         detail: HeadDetail,
     ) -> Result<Option<Self>, UserReadError> {
-        let (wrapped_key, key, head) = cipher.open_key_record(user, row, detail)?;
+        let (wrapped_key, key, head) = cipher.open_key_record(user, record, detail)?;
         let has_head = head.is_some();
         let head = head.unwrap_or_default();
-        let mut rows = Self { reader, cipher, person: *user, key, wrapped_key, head };
+        let mut records = Self { reader, cipher, person: *user, key, wrapped_key, head };
         if !has_head {
-            rows.head = UserHead {
-                consent: rows.read_record(UsersRecordKind::Consent)?,
-                facts: rows
+            records.head = UserHead {
+                consent: records.read_record(UsersRecordKind::Consent)?,
+                facts: records
                     .read_record(UsersRecordKind::Facts)?
-                    .and_then(|row: FactsRow| row.facts),
-                profile: rows.read_record(UsersRecordKind::Profile)?.unwrap_or_default(),
+                    .and_then(|record: FactsRecord| record.facts),
+                profile: records.read_record(UsersRecordKind::Profile)?.unwrap_or_default(),
                 has_event_rows: true,
                 ..UserHead::default()
             };
-        } else if rows.head.has_long_profile && detail != HeadDetail::Choices {
-            let long = rows.read_record(UsersRecordKind::LongProfile)?.unwrap_or_default();
-            rows.head.add_long_profile(long, detail, None)?;
+        } else if records.head.has_long_profile && detail != HeadDetail::Choices {
+            let long = records.read_record(UsersRecordKind::LongProfile)?.unwrap_or_default();
+            records.head.add_long_profile(long, detail, None)?;
         } else {
-            return Ok(Some(rows));
+            return Ok(Some(records));
         }
 
         // A command between these reads could look like a user who never refused, or who has no history.
-        if reader.get(&UsersRecordKind::Key.user_record_key(user))?.as_deref() == Some(row) {
-            Ok(Some(rows))
+        if reader.get(&UsersRecordKind::Key.user_record_key(user))?.as_deref() == Some(record) {
+            Ok(Some(records))
         } else {
             Self::open(reader, cipher, user, detail)
         }
@@ -126,12 +126,12 @@ impl<'a> UserReader<'a> {
         scan_all(self.reader, &kind.user_record_key(&self.person))
     }
 
-    pub(super) fn read_consent(&self) -> Result<ConsentState, UserReadError> {
+    pub(super) fn read_consent(&self) -> Result<PrivacyChoices, UserReadError> {
         Ok(self
             .head
             .consent
             .as_ref()
-            .map(ConsentState::from_record)
+            .map(PrivacyChoices::from_record)
             .transpose()?
             .unwrap_or_default())
     }
@@ -143,8 +143,8 @@ impl<'a> UserReader<'a> {
     pub(super) fn read_blocked_items(&self) -> Result<Vec<BlockedItem>, UserReadError> {
         let mut found = Vec::new();
         for (key, value) in self.read_records(UsersRecordKind::Blocks)? {
-            let row: BlocksRow = self.open_record(&key, &value)?;
-            for block in row.blocks {
+            let record: BlocksRecord = self.open_record(&key, &value)?;
+            for block in record.blocks {
                 found.push(BlockedItem {
                     item: ItemId::new(block.item)?,
                     at: UnixMillis(block.at_ms),

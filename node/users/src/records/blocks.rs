@@ -6,20 +6,20 @@ use std::ops::RangeInclusive;
 
 use bailiwick_core::ids::ItemId;
 use bailiwick_core::limits::BLOCKED_ITEMS_MAX;
-use bailiwick_proto::store::{Block, BlocksRow};
+use bailiwick_proto::store::{Block, BlocksRecord};
 use prost::Message as _;
 
 use super::command_batch::CommandBatch;
 use super::event::{EventKind, UserEvent};
 use super::outcome::{ApplyError, CommandRefusal};
-use super::schema::{BLOCK_PARTS, FORMAT, ROW_BYTES_MAX, UsersRecordKind};
+use super::schema::{BLOCK_PARTS, FORMAT, RECORD_BYTES_MAX, UsersRecordKind};
 use crate::crypto::{DataKey, UserKey};
 
 /// A user's blocked items while a command is applied. They are read only if the command blocks an item.
 pub(crate) struct BlockedItemsBuilder<'k> {
     person: UserKey,
     key: &'k DataKey,
-    parts_by_number: Option<BTreeMap<u8, BlocksRow>>,
+    parts_by_number: Option<BTreeMap<u8, BlocksRecord>>,
     changed_parts: Vec<u8>,
 }
 
@@ -53,7 +53,7 @@ impl<'k> BlockedItemsBuilder<'k> {
         }
         row.format = FORMAT;
         row.blocks.push(Block { item: event.item.as_str().to_owned(), at_ms: event.at.0 });
-        if blocked_count >= BLOCKED_ITEMS_MAX || row.encoded_len() > ROW_BYTES_MAX {
+        if blocked_count >= BLOCKED_ITEMS_MAX || row.encoded_len() > RECORD_BYTES_MAX {
             // A dislike is a rating as well, which is stored even so.
             if event.kind == EventKind::Dislike {
                 row.blocks.pop();
@@ -88,7 +88,7 @@ impl<'k> BlockedItemsBuilder<'k> {
     fn load_parts_once(
         &mut self,
         batch: &CommandBatch<'_, '_>,
-    ) -> Result<&mut BTreeMap<u8, BlocksRow>, ApplyError> {
+    ) -> Result<&mut BTreeMap<u8, BlocksRecord>, ApplyError> {
         if self.parts_by_number.is_none() {
             self.parts_by_number = Some(load_parts(&self.person, self.key, batch)?);
         }
@@ -115,7 +115,7 @@ fn load_parts(
     user: &UserKey,
     key: &DataKey,
     batch: &CommandBatch<'_, '_>,
-) -> Result<BTreeMap<u8, BlocksRow>, ApplyError> {
+) -> Result<BTreeMap<u8, BlocksRecord>, ApplyError> {
     let mut parts = BTreeMap::new();
     for part in 0..BLOCK_PARTS {
         if let Some(row) = batch.get_sealed(key, &part_key(user, part))? {

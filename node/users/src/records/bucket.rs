@@ -1,7 +1,7 @@
 //! Buckets of events. An event stands in the first bucket of its user whose bound is at least the hash of its id.
 
 use bailiwick_core::ids::{EventId, UnixMillis};
-use bailiwick_proto::store::BucketRow;
+use bailiwick_proto::store::BucketRecord;
 use bailiwick_proto::validate::{CardReason, ReasonKey, UndoTarget};
 use prost::Message as _;
 
@@ -44,7 +44,7 @@ pub(crate) fn open_bucket(
     value: &[u8],
 ) -> Result<Vec<UserEvent>, SealError> {
     unpack(&cipher.open_record(key, at, value)?)
-        .ok_or(SealError::Malformed { what: BucketRow::WHAT })
+        .ok_or(SealError::Malformed { what: BucketRecord::WHAT })
 }
 
 /// Returns the records for the events of one bucket, with their bounds. The last one has the bucket's own.
@@ -52,7 +52,7 @@ pub(crate) fn split_bucket(
     key: &DataKey,
     bound: u64,
     events: &[UserEvent],
-) -> Vec<(u64, BucketRow)> {
+) -> Vec<(u64, BucketRecord)> {
     let row = pack(events);
     if row.encoded_len() <= BUCKET_BYTES_MAX {
         return vec![(bound, row)];
@@ -72,11 +72,11 @@ pub(crate) fn split_bucket(
     }
 }
 
-fn pack(events: &[UserEvent]) -> BucketRow {
+fn pack(events: &[UserEvent]) -> BucketRecord {
     let mut events: Vec<_> = events.iter().collect();
     events.sort_by_key(|event| (event.at, event.id.as_str()));
     let times = times_to_steps(events.iter().map(|event| event.at.0));
-    let mut row = BucketRow { format: FORMAT, times, ..BucketRow::default() };
+    let mut row = BucketRecord { format: FORMAT, times, ..BucketRecord::default() };
     for (
         place,
         UserEvent {
@@ -127,7 +127,7 @@ fn pack(events: &[UserEvent]) -> BucketRow {
     row
 }
 
-pub(crate) fn unpack(row: &BucketRow) -> Option<Vec<UserEvent>> {
+pub(crate) fn unpack(row: &BucketRecord) -> Option<Vec<UserEvent>> {
     let texts = &mut &row.texts[..];
     let mut values = row.values.iter();
     let mut positions = row.positions.iter();

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::{Bound, RangeInclusive};
 
 use bailiwick_core::limits::VALUE_BYTES_MAX;
-use bailiwick_proto::store::{Sealed, SealedRow};
+use bailiwick_proto::store::{Sealed, SealedRecord};
 use bailiwick_raft::store::machine::{CommandPosition, KeyValue, StateView};
 use bailiwick_raft::types::LogVersion;
 use bytes::Bytes;
@@ -22,7 +22,7 @@ pub(crate) struct CommandBatch<'a, 'v> {
     view: &'a StateView<'v>,
     applied_at: CommandPosition,
     writes: BTreeMap<Vec<u8>, Option<Bytes>>,
-    sealed_rows: u32,
+    sealed_records: u32,
 }
 
 /// The records that a command writes.
@@ -34,7 +34,7 @@ impl<'a, 'v> CommandBatch<'a, 'v> {
         view: &'a StateView<'v>,
         applied_at: CommandPosition,
     ) -> Self {
-        Self { cipher, view, applied_at, writes: BTreeMap::new(), sealed_rows: 0 }
+        Self { cipher, view, applied_at, writes: BTreeMap::new(), sealed_records: 0 }
     }
 
     /// Returns the log index of the command.
@@ -139,7 +139,7 @@ impl<'a, 'v> CommandBatch<'a, 'v> {
         message: &M,
     ) -> Result<(), ApplyError> {
         let body = Some(self.seal(data_key, &key, message)?);
-        self.put_plain(key, &SealedRow { format: FORMAT, body })
+        self.put_plain(key, &SealedRecord { format: FORMAT, body })
     }
 
     /// Seals a message for the record with the key `at`.
@@ -159,8 +159,9 @@ impl<'a, 'v> CommandBatch<'a, 'v> {
         at: &[u8],
         plain: &[u8],
     ) -> Result<Sealed, ApplyError> {
-        let moment = RowNonce { log_index: self.applied_at.index, write_number: self.sealed_rows };
-        self.sealed_rows += 1;
+        let moment =
+            RowNonce { log_index: self.applied_at.index, write_number: self.sealed_records };
+        self.sealed_records += 1;
         Ok(key.seal_record(moment, &SealContext::for_row(self.cipher.group(), at), plain)?)
     }
 

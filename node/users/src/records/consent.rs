@@ -5,20 +5,21 @@ use bailiwick_core::limits;
 use bailiwick_core::policy::{
     ClosedEnum as _, Consent, ParseEnumError, PersonalizationToggle, SensitiveConsent,
 };
-use bailiwick_proto::store::{ConsentChange, ConsentRow, InterestsRow};
+use bailiwick_proto::store::{ConsentChange, ConsentRecord, InterestsRecord};
 use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
 
 use super::outcome::{CommandRefusal, RequestTime};
-use super::schema::{FORMAT, ROW_BYTES_MAX};
+use super::schema::{FORMAT, RECORD_BYTES_MAX};
 use crate::last_choice::ChoiceHistory;
 use crate::{
-    AnswerMeaning, AnswerTimes, ChoicesInForce, KnownUser, PurposeSwitches, UserAnswer, UserClaim,
+    AnswerMeaning, AnswerTimes, ChoicesInForce, PurposeSwitches, UserAnswer, UserClaim,
+    UserPrivacyState,
 };
 
 /// The current choices of a user.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ConsentState {
+pub struct PrivacyChoices {
     /// Consent to the use of stored data.
     pub(crate) consent: Consent,
     /// Consent to the use of sensitive attributes.
@@ -31,7 +32,7 @@ pub struct ConsentState {
     pub(crate) changed_at: UnixMillis,
     /// The time at which the user asked for the current choices, by the clock of the edge that received the
     /// request.
-    pub(crate) asked_at: UnixMillis,
+    pub(crate) requested_at: UnixMillis,
     /// The time of each answer.
     pub(crate) answered_at: AnswerTimes,
     /// The time at which the user moved to another domain. The records here teach nothing since.
@@ -40,7 +41,7 @@ pub struct ConsentState {
     pub(crate) earlier: ChoiceHistory,
 }
 
-impl Default for ConsentState {
+impl Default for PrivacyChoices {
     fn default() -> Self {
         Self {
             consent: Consent::None,
@@ -49,7 +50,7 @@ impl Default for ConsentState {
             toggle: PersonalizationToggle::Unset,
             revision: 0,
             changed_at: UnixMillis(0),
-            asked_at: UnixMillis(0),
+            requested_at: UnixMillis(0),
             answered_at: AnswerTimes::default(),
             left_at: None,
             purposes: PurposeSwitches::default(),
@@ -58,15 +59,16 @@ impl Default for ConsentState {
     }
 }
 
-impl ConsentState {
+impl PrivacyChoices {
     /// Reads a record. A value that this version doesn't know is an error, never a guess.
-    pub(crate) fn from_record(row: &ConsentRow) -> Result<Self, ParseEnumError> {
+    pub(crate) fn from_record(row: &ConsentRecord) -> Result<Self, ParseEnumError> {
         let consent: Consent = row.consent.parse()?;
         let sensitive: SensitiveConsent = row.sensitive.parse()?;
         let toggle: PersonalizationToggle = row.toggle.parse()?;
         // A record from before log version 9 has one time for all its answers.
-        let date =
-            |meaning| UnixMillis(if meaning == AnswerMeaning::Open { 0 } else { row.asked_ms });
+        let date = |meaning| {
+            UnixMillis(if meaning == AnswerMeaning::Unanswered { 0 } else { row.asked_ms })
+        };
         let answered_at = AnswerTimes::from_stored(&row.answered_ms).unwrap_or(AnswerTimes {
             consent: date(consent.meaning()),
             sensitive: date(sensitive.meaning()),
@@ -80,14 +82,14 @@ impl ConsentState {
             left_at: parse_optional_time(row.left_ms),
             revision: row.revision,
             changed_at: UnixMillis(row.changed_ms),
-            asked_at: UnixMillis(row.asked_ms),
+            requested_at: UnixMillis(row.asked_ms),
             purposes: PurposeSwitches::from_rows(&row.purposes)?,
             earlier: ChoiceHistory::from_rows(&row.earlier)?,
         })
     }
 
-    pub(crate) fn to_record(&self) -> ConsentRow {
-        ConsentRow {
+    pub(crate) fn to_record(&self) -> ConsentRecord {
+        ConsentRecord {
             answered_ms: self.answered_at.to_stored(),
             left_ms: self.left_at.map_or(0, |at| at.0),
             format: FORMAT,
@@ -98,7 +100,7 @@ impl ConsentState {
             changed_ms: self.changed_at.0,
             purposes: self.purposes.to_rows(),
             earlier: self.earlier.to_rows(),
-            asked_ms: self.asked_at.0,
+            asked_ms: self.requested_at.0,
         }
     }
 
@@ -109,7 +111,7 @@ impl ConsentState {
         ChoicesInForce { consent, sensitive, toggle, purposes }
     }
 
-    pub(crate) fn find_last_answer(&self) -> UnixMillis {
+    pub(crate) fn last_answered_at(&self) -> UnixMillis {
         self.purposes.iter().map(|(_, switch)| switch.at).fold(self.answered_at.latest(), Ord::max)
     }
 
@@ -131,20 +133,21 @@ impl ConsentState {
         changed_at: UnixMillis,
     ) -> Result<Self, CommandRefusal> {
         // An edge whose clock is ahead must not block later changes at other edges.
-        let asked_at =
-            if patch.asked_at.0 == 0 { changed_at } else { patch.asked_at.min(changed_at) };
-        let known = KnownUser { choices: self.clone(), ..KnownUser::default() };
-        let merge = |asked_at| known.merge(UserClaim::App(&ConsentPatch { asked_at, ..*patch }));
-        let time = RequestTime { stated: patch.asked_at, lowered: asked_at };
+        let requested_at =
+            if patch.requested_at.0 == 0 { changed_at } else { patch.requested_at.min(changed_at) };
+        let known = UserPrivacyState { choices: self.clone(), ..UserPrivacyState::default() };
+        let merge =
+            |requested_at| known.merge(UserClaim::App(&ConsentPatch { requested_at, ..*patch }));
+        let time = RequestTime { stated: patch.requested_at, lowered: requested_at };
         let mut after = CommandRefusal::check_request_time(time, merge)?.choices;
         // Replicas of release 0.3 end a departure with any answer about consent, and with no other.
-        if version < LogVersion::PERSONS && patch.merged.is_none() {
+        if version < LogVersion::PERSONS && patch.carried_times.is_none() {
             after.left_at = if patch.consent.is_none() { self.left_at } else { None };
         }
         let effect = |state: &Self| (state.consent, state.sensitive, state.toggle, state.left_at);
-        if effect(&after) != effect(self) && version >= LogVersion::ROW_OWNERS {
+        if effect(&after) != effect(self) && version >= LogVersion::RECORD_OWNERS {
             // The times in a merged patch are those of other ids and homes.
-            let until = if patch.merged.is_some() { changed_at } else { asked_at };
+            let until = if patch.carried_times.is_some() { changed_at } else { requested_at };
             after
                 .earlier
                 .add_entry(self.to_in_force(), after.left_at.map_or(until, |at| at.max(until)));
@@ -162,8 +165,11 @@ impl ConsentState {
             purposes: merged
                 .purposes
                 .select(|purpose, new| self.purposes.get(purpose) != Some(new)),
-            asked_at: merged.asked_at.max(crate::BEFORE_ANY_CHOICE),
-            merged: Some((merged.answered_at, merged.left_at)),
+            requested_at: merged.requested_at.max(crate::BEFORE_ANY_CHOICE),
+            carried_times: Some(CarriedTimes {
+                answered_at: merged.answered_at,
+                left_at: merged.left_at,
+            }),
         })
     }
 }
@@ -185,9 +191,18 @@ pub struct ConsentPatch {
     pub purposes: PurposeSwitches,
     /// The time at which the user asked, by the clock of the edge that received the request. If it is 0, the
     /// time at which the change is applied counts.
-    pub asked_at: UnixMillis,
-    /// The new `answered_at` and `left_at`, if the patch comes from a move or an import.
-    pub merged: Option<(AnswerTimes, Option<UnixMillis>)>,
+    pub requested_at: UnixMillis,
+    /// The timestamps of the answers, if the patch comes from a move or an import.
+    pub carried_times: Option<CarriedTimes>,
+}
+
+/// The timestamps that a patch brings from a move or an import.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct CarriedTimes {
+    /// The time of each answer.
+    pub answered_at: AnswerTimes,
+    /// The time at which the user moved away, if they have.
+    pub left_at: Option<UnixMillis>,
 }
 
 impl ConsentPatch {
@@ -208,9 +223,10 @@ impl ConsentPatch {
             sensitive: change.sensitive.as_deref().map(str::parse).transpose().map_err(bad)?,
             toggle: change.toggle.as_deref().map(str::parse).transpose().map_err(bad)?,
             purposes: PurposeSwitches::from_rows(&change.purposes).map_err(bad)?,
-            asked_at: UnixMillis(change.asked_ms),
-            merged: AnswerTimes::from_stored(&change.answered_ms)
-                .map(|times| (times, change.left_ms.and_then(parse_optional_time))),
+            requested_at: UnixMillis(change.asked_ms),
+            carried_times: AnswerTimes::from_stored(&change.answered_ms).map(|answered_at| {
+                CarriedTimes { answered_at, left_at: change.left_ms.and_then(parse_optional_time) }
+            }),
         };
         patch.validate()
     }
@@ -220,10 +236,13 @@ impl ConsentPatch {
             consent: self.consent.map(|choice| choice.as_str().to_owned()),
             sensitive: self.sensitive.map(|choice| choice.as_str().to_owned()),
             toggle: self.toggle.map(|choice| choice.as_str().to_owned()),
-            asked_ms: self.asked_at.0,
-            answered_ms: self.merged.map(|(times, _)| times.to_stored()).unwrap_or_default(),
+            asked_ms: self.requested_at.0,
+            answered_ms: self
+                .carried_times
+                .map(|times| times.answered_at.to_stored())
+                .unwrap_or_default(),
             purposes: self.purposes.to_rows(),
-            left_ms: self.merged.and_then(|(_, left_at)| Some(left_at?.0)),
+            left_ms: self.carried_times.and_then(|times| Some(times.left_at?.0)),
         }
     }
 
@@ -250,27 +269,27 @@ impl std::fmt::Debug for DeclaredInterests {
     }
 }
 
-impl From<InterestsRow> for DeclaredInterests {
-    fn from(row: InterestsRow) -> Self {
+impl From<InterestsRecord> for DeclaredInterests {
+    fn from(row: InterestsRecord) -> Self {
         Self { categories: row.categories, creators: row.creators, languages: row.languages }
     }
 }
 
 impl DeclaredInterests {
     /// Returns the record, if the interests are within the limits.
-    pub(crate) fn to_record(&self) -> Result<InterestsRow, CommandRefusal> {
+    pub(crate) fn to_record(&self) -> Result<InterestsRecord, CommandRefusal> {
         check_texts("categories", &self.categories, limits::CATEGORY_BYTES_MAX)?;
         check_texts("creators", &self.creators, limits::TITLE_BYTES_MAX)?;
         check_texts("languages", &self.languages, limits::CATEGORY_BYTES_MAX)?;
-        let row = InterestsRow {
+        let row = InterestsRecord {
             format: FORMAT,
             categories: self.categories.clone(),
             creators: self.creators.clone(),
             languages: self.languages.clone(),
         };
         match row.encoded_len() {
-            bytes if bytes > ROW_BYTES_MAX => Err(CommandRefusal::malformed(format!(
-                "interests have {bytes} bytes, at most {ROW_BYTES_MAX} fit"
+            bytes if bytes > RECORD_BYTES_MAX => Err(CommandRefusal::malformed(format!(
+                "interests have {bytes} bytes, at most {RECORD_BYTES_MAX} fit"
             ))),
             _ => Ok(row),
         }

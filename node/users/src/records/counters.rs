@@ -7,7 +7,7 @@
 use bailiwick_core::ids::{ItemId, UnixMillis};
 use bailiwick_core::policy::Decision;
 use bailiwick_core::time::DAY_MS;
-use bailiwick_proto::store::{CounterRow, EventWitness, Expire};
+use bailiwick_proto::store::{CounterRecord, EventWitness, Expire};
 use bailiwick_raft::types::LogVersion;
 
 use super::command_batch::CommandBatch;
@@ -35,7 +35,7 @@ pub enum PlayWeighting {
 }
 
 impl PlayWeighting {
-    pub(crate) fn weigh_counter(self, row: &CounterRow) -> f64 {
+    pub(crate) fn weigh_counter(self, row: &CounterRecord) -> f64 {
         match self {
             Self::ByShare => (row.weight - row.unplayed).max(0.0),
             Self::Alike => row.weight,
@@ -190,7 +190,7 @@ pub(crate) fn count_user(
     key: Vec<u8>,
     change: &CounterChange,
 ) -> Result<(), ApplyError> {
-    let mut row: CounterRow = batch.get_plain(&key)?.unwrap_or_default();
+    let mut row: CounterRecord = batch.get_plain(&key)?.unwrap_or_default();
     row.format = FORMAT;
     let log_version = batch.log_version();
     apply_change(&mut row, change, log_version);
@@ -201,11 +201,11 @@ pub(crate) fn count_user(
 }
 
 /// An event adds once to the whole, and once to its confirmed part.
-fn apply_change(row: &mut CounterRow, change: &CounterChange, log_version: LogVersion) {
+fn apply_change(row: &mut CounterRecord, change: &CounterChange, log_version: LogVersion) {
     switch_half_life(row, log_version);
     if change.witness != EventWitness::Shop && row.confirmed.is_none() {
         row.confirmed =
-            Some(Box::new(CounterRow { joint_people: 0, shareable: None, ..row.clone() }));
+            Some(Box::new(CounterRecord { joint_people: 0, shareable: None, ..row.clone() }));
     }
     if let Some(confirmed) = &mut row.confirmed
         && change.witness != EventWitness::Browser
@@ -222,7 +222,7 @@ fn apply_change(row: &mut CounterRow, change: &CounterChange, log_version: LogVe
 
 /// Lets a counter fade by [`HALF_LIFE_DAYS`] from its newest day on. The days before keep their half-life, so a user who
 /// is taken out takes along just what is left of their count.
-fn switch_half_life(row: &mut CounterRow, log_version: LogVersion) {
+fn switch_half_life(row: &mut CounterRecord, log_version: LogVersion) {
     if log_version >= LogVersion::EVENT_DAYS {
         row.slow_until_day.get_or_insert(row.at_ms.div_euclid(DAY_MS));
     }
@@ -232,14 +232,14 @@ fn switch_half_life(row: &mut CounterRow, log_version: LogVersion) {
 }
 
 /// Returns what is left on the day `to` of a count of the day `from`.
-fn fade_between(row: &CounterRow, from: i64, to: i64) -> f64 {
+fn fade_between(row: &CounterRecord, from: i64, to: i64) -> f64 {
     let switch_day = row.slow_until_day.unwrap_or(to).max(from).min(to);
     fade_slowly(switch_day - from) * fade_count(to - switch_day)
 }
 
 /// INVARIANT: users with linked events and users of different days may be the same people. So their numbers add
 /// up only as far as `joint_people` proves it.
-fn add_user(row: &mut CounterRow, change: &CounterChange) {
+fn add_user(row: &mut CounterRecord, change: &CounterChange) {
     match &change.user {
         CountedUser::Linked => row.people = row.people.saturating_add(1),
         CountedUser::Unknown => row.has_unowned_weight = true,
@@ -262,7 +262,7 @@ fn add_user(row: &mut CounterRow, change: &CounterChange) {
 
 /// Closes the counts of aggregate events when a group is divided. Their users will count again in the new groups. The
 /// counts of a second division are of the same people as those of the first, so they are dropped.
-pub(crate) fn set_users_aside(row: &mut CounterRow, is_first_division: bool) {
+pub(crate) fn set_users_aside(row: &mut CounterRecord, is_first_division: bool) {
     if is_first_division {
         row.former_best = row.day_best;
     }
@@ -275,24 +275,28 @@ pub(crate) fn set_users_aside(row: &mut CounterRow, is_first_division: bool) {
 
 /// Returns the linked users' part of a counter whose aggregate events have all expired. Their profiles outlive events,
 /// and one of them must not keep the count of a past crowd released.
-pub(crate) fn drop_expired_users(key: &[u8], value: &[u8], limits: &Expire) -> Option<CounterRow> {
+pub(crate) fn drop_expired_users(
+    key: &[u8],
+    value: &[u8],
+    limits: &Expire,
+) -> Option<CounterRecord> {
     if UsersRecordKind::from_key(key) != Some(UsersRecordKind::Counter) {
         return None;
     }
-    let row: CounterRow = decode_record(value).ok()?;
-    let CounterRow { format, people, weight, at_ms, slow_until_day, .. } = row;
+    let row: CounterRecord = decode_record(value).ok()?;
+    let CounterRecord { format, people, weight, at_ms, slow_until_day, .. } = row;
     let has_crowd = row.day_best > 0 || row.former_best > 0 || row.confirmed.is_some();
     let weight = weight.min(people.into());
     let unplayed =
         if row.unplayed > 0.0 { weight * (row.unplayed / row.weight).min(1.0) } else { 0.0 };
-    let linked = CounterRow {
+    let linked = CounterRecord {
         format,
         people,
         weight,
         unplayed,
         at_ms,
         slow_until_day,
-        ..CounterRow::default()
+        ..CounterRecord::default()
     };
     (has_crowd && at_ms < limits.counters_before_ms).then_some(linked)
 }
@@ -305,7 +309,7 @@ pub(crate) fn uncount_user(
     count: LinkedCount,
 ) -> Result<(), ApplyError> {
     let key = locate_counter(batch, item)?;
-    let Some(mut row) = batch.get_plain::<CounterRow>(&key)? else { return Ok(()) };
+    let Some(mut row) = batch.get_plain::<CounterRecord>(&key)? else { return Ok(()) };
     remove_user(&mut row, count);
     if let Some(confirmed) = &mut row.confirmed {
         remove_user(confirmed, count);
@@ -320,7 +324,7 @@ pub(crate) fn uncount_user(
     batch.put_plain(key, &row)
 }
 
-fn remove_user(row: &mut CounterRow, LinkedCount { day, unplayed }: LinkedCount) {
+fn remove_user(row: &mut CounterRecord, LinkedCount { day, unplayed }: LinkedCount) {
     row.people = row.people.saturating_sub(1);
     let left = fade_between(row, day.into(), row.at_ms.div_euclid(DAY_MS));
     row.weight = (row.weight - left).max(0.0);
@@ -328,7 +332,7 @@ fn remove_user(row: &mut CounterRow, LinkedCount { day, unplayed }: LinkedCount)
 }
 
 /// Adds an event to the count that halves each day. Halving is exact on every machine.
-fn add_recent(row: &mut CounterRow, day: u32) {
+fn add_recent(row: &mut CounterRecord, day: u32) {
     let halve = |value: f64, days: u32| (0..days.min(1100)).fold(value, |left, _| left * 0.5);
     let newest = row.recent_day.max(day);
     row.recent = halve(row.recent, newest - row.recent_day) + halve(1.0, newest - day);
@@ -336,7 +340,7 @@ fn add_recent(row: &mut CounterRow, day: u32) {
 }
 
 /// Decays the older of the two weights to the later day, and adds them.
-fn add_weight(row: &mut CounterRow, weight: f64, at: UnixMillis) {
+fn add_weight(row: &mut CounterRecord, weight: f64, at: UnixMillis) {
     let day = at.0.div_euclid(DAY_MS);
     let row_day = row.at_ms.div_euclid(DAY_MS);
     if day >= row_day {
@@ -395,7 +399,7 @@ mod tests {
     #[test]
     fn a_user_of_an_earlier_release_leaves_nothing_in_a_counter_that_fades_faster() {
         let day = |number: i64| UnixMillis((20_000 + number) * DAY_MS);
-        let mut row = CounterRow::default();
+        let mut row = CounterRecord::default();
         add_weight(&mut row, 1.0, day(0));
         add_weight(&mut row, 1.0, day(30));
         switch_half_life(&mut row, LogVersion::NEWEST);
@@ -408,7 +412,7 @@ mod tests {
 
     #[test]
     fn weights_of_one_day_add_up_exactly_in_any_order() {
-        let mut row = CounterRow::default();
+        let mut row = CounterRecord::default();
         for hour in [13, 2, 23, 0] {
             add_weight(&mut row, 1.0, UnixMillis(20_000 * DAY_MS + hour * 3_600_000));
         }

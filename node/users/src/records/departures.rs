@@ -2,7 +2,7 @@
 //! from the last by one of them alone.
 
 use bailiwick_core::ids::UnixMillis;
-use bailiwick_proto::store::{DeparturesRow, ProfileSpan, UserRole};
+use bailiwick_proto::store::{DeparturesRecord, ProfileSpan, UserRole};
 use bailiwick_raft::types::LogVersion;
 
 use super::command_batch::CommandBatch;
@@ -23,7 +23,7 @@ pub(crate) fn note_departure(
         return Ok(());
     }
     let at = UsersRecordKind::Departures.prefix();
-    let mut spans = batch.get_plain::<DeparturesRow>(&at)?.unwrap_or_default().spans;
+    let mut spans = batch.get_plain::<DeparturesRecord>(&at)?.unwrap_or_default().spans;
     // An account may hold the history of an older guest.
     let mut from_ms = if head.role == UserRole::Account { 0 } else { head.created_ms };
     let mut until_ms = now.0;
@@ -33,5 +33,5 @@ pub(crate) fn note_departure(
         until_ms = until_ms.max(joined.until_ms);
     }
     spans.push(ProfileSpan { from_ms, until_ms });
-    batch.put_plain(at, &DeparturesRow { format: FORMAT, spans })
+    batch.put_plain(at, &DeparturesRecord { format: FORMAT, spans })
 }

@@ -2,7 +2,7 @@
 
 use bailiwick_core::ids::{EventId, ItemId, UnixMillis};
 use bailiwick_core::limits::{self, LOG_ID_BYTES_MAX};
-use bailiwick_proto::store::{EventRow, StoredSale};
+use bailiwick_proto::store::{EventRecord, StoredSale};
 
 use super::schema::UsersRecordKind;
 use crate::crypto::{DataKey, UserKey};
@@ -78,7 +78,7 @@ pub struct UserEvent {
 
 impl UserEvent {
     /// Reads an event from a record or a command.
-    pub fn from_record(row: &EventRow) -> Result<Self, CommandRefusal> {
+    pub fn from_record(row: &EventRecord) -> Result<Self, CommandRefusal> {
         let bad =
             |error: bailiwick_core::ids::IdError| CommandRefusal::malformed(error.to_string());
         let target = |kind| {
@@ -116,8 +116,8 @@ impl UserEvent {
     }
 
     /// Returns the event as a record. Commands use the same form.
-    pub fn to_record(&self) -> EventRow {
-        EventRow {
+    pub fn to_record(&self) -> EventRecord {
+        EventRecord {
             format: FORMAT,
             id: self.id.as_str().to_owned(),
             item: self.item.as_str().to_owned(),
@@ -188,7 +188,7 @@ impl UserEvent {
     }
 
     /// Returns the kind of the event. For an undo, it is the kind that it takes back.
-    pub fn meant_kind(&self) -> EventKind {
+    pub fn target_kind(&self) -> EventKind {
         self.undo.as_ref().map_or(self.kind, |target| target.kind)
     }
 
@@ -245,13 +245,13 @@ mod tests {
     use super::*;
 
     fn check(kind: &str, value: Option<f64>, expected: Option<f32>) {
-        let row = EventRow {
+        let row = EventRecord {
             format: FORMAT,
             id: "e1".into(),
             item: "318".into(),
             kind: kind.into(),
             value,
-            ..EventRow::default()
+            ..EventRecord::default()
         };
         let found = UserEvent::from_record(&row).ok().map(|event| event.weight());
         assert_eq!(found, expected, "{kind} {value:?}");

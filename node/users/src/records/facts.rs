@@ -10,7 +10,7 @@ use bailiwick_proto::store::{DecisionFacts, UserRole};
 use bailiwick_raft::types::LogVersion;
 
 use super::outcome::CommandRefusal;
-use crate::{ChoicesInForce, KnownUser, UserClaim};
+use crate::{ChoicesInForce, UserClaim, UserPrivacyState};
 
 /// The facts that a decision was based on, without the choices that the user may have changed since.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -140,7 +140,11 @@ pub(crate) fn merge_facts(
         return Ok(Some(DecisionFacts { stated_ms: 0, ..facts.clone() }));
     }
     stated.stated_at = stated.stated_at.min(now);
-    let known = KnownUser { facts: stored.map(parse).transpose()?, role, ..KnownUser::default() };
+    let known = UserPrivacyState {
+        facts: stored.map(parse).transpose()?,
+        role,
+        ..UserPrivacyState::default()
+    };
     Ok(known.merge(UserClaim::Token(&stated))?.facts.map(|merged| merged.to_proto()))
 }
 

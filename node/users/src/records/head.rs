@@ -7,11 +7,11 @@ use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::AgeBand;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::store::{
-    ConsentRow, DecisionFacts, HeadRow, Interaction, ProfileRow, UserRole,
+    ConsentRecord, DecisionFacts, HeadRecord, Interaction, ProfileRecord, UserRole,
 };
 use bailiwick_raft::types::LogVersion;
 
-use super::consent::ConsentState;
+use super::consent::PrivacyChoices;
 use super::counters::{LinkedCount, day_of, progress_to_unplayed};
 use super::event::{EventKind, is_skip};
 use super::schema::FORMAT;
@@ -39,12 +39,12 @@ pub(crate) enum HeadDetail {
     Counts,
 }
 
-/// An opened head. [`HeadRow`] describes its fields.
+/// An opened head. [`HeadRecord`] describes its fields.
 #[derive(Clone, PartialEq, Default)]
 pub(crate) struct UserHead {
-    pub(crate) consent: Option<ConsentRow>,
+    pub(crate) consent: Option<ConsentRecord>,
     pub(crate) facts: Option<DecisionFacts>,
-    pub(crate) profile: ProfileRow,
+    pub(crate) profile: ProfileRecord,
     /// The items whose counters hold the user, each with the day of the count. They are among those of the profile.
     pub(crate) counted_days: BTreeMap<String, u32>,
     /// The items of the history that the reasons of impressions have named. Empty for a reader.
@@ -110,9 +110,9 @@ impl UserHead {
     }
 
     /// Returns the choices and facts that outlast a profile: refusals, the switch, the opt-out signal and the home.
-    pub(crate) fn list_wishes(&self) -> (Option<ConsentRow>, Option<DecisionFacts>) {
-        let consent = self.consent.as_ref().map(|row| match ConsentState::from_record(row) {
-            Ok(state) => ConsentRow {
+    pub(crate) fn list_wishes(&self) -> (Option<ConsentRecord>, Option<DecisionFacts>) {
+        let consent = self.consent.as_ref().map(|row| match PrivacyChoices::from_record(row) {
+            Ok(state) => ConsentRecord {
                 consent: state.consent.without_permission().to_string(),
                 sensitive: state.sensitive.without_permission().to_string(),
                 earlier: Vec::new(),
@@ -237,7 +237,7 @@ impl UserHead {
         // A person counts under the account alone, however many guests it has.
         let is_guest = self.role == UserRole::Guest && log_version >= LogVersion::COUNT_RELEASE;
         // Nor do late events count at a home that the user has left.
-        let has_left = log_version >= LogVersion::ROW_OWNERS
+        let has_left = log_version >= LogVersion::RECORD_OWNERS
             && self.consent.as_ref().is_some_and(|row| row.left_ms != 0);
         // A renamed id adds its items to those of its newest id when counts are released.
         if is_guest || has_left || self.newest_id.is_some() {
@@ -276,8 +276,8 @@ impl UserHead {
         self.counted_days.retain(|item, _| listed.contains(item));
     }
 
-    pub(crate) fn to_record(&self) -> HeadRow {
-        HeadRow {
+    pub(crate) fn to_record(&self) -> HeadRecord {
+        HeadRecord {
             format: FORMAT,
             consent: self.consent.clone(),
             facts: self.facts.clone(),
@@ -301,7 +301,7 @@ impl UserHead {
     }
 
     /// Decodes a stored head. Returns `None` if it is malformed.
-    pub(crate) fn from_record(row: HeadRow, detail: HeadDetail) -> Option<Self> {
+    pub(crate) fn from_record(row: HeadRecord, detail: HeadDetail) -> Option<Self> {
         let role = row.role();
         let newest_id = row.newest_id.as_deref().map(<[u8; 32]>::try_from).transpose().ok()?;
         let items = Self::unpack_profile(row.profile.unwrap_or_default(), detail, |_| true)?;

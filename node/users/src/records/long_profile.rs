@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 use std::mem::take;
 
-use bailiwick_proto::store::LongProfileRow;
+use bailiwick_proto::store::LongProfileRecord;
 
 use super::head::{HeadDetail, UserHead};
 use super::packed_profile::list_packed_items;
@@ -28,7 +28,7 @@ impl UserHead {
     /// Adds these items of the long profile, or else all. Those that the head lists already stay as they are.
     pub(crate) fn add_long_profile(
         &mut self,
-        row: LongProfileRow,
+        row: LongProfileRecord,
         detail: HeadDetail,
         items: Option<&BTreeSet<String>>,
     ) -> Result<(), SealError> {
@@ -36,7 +36,7 @@ impl UserHead {
         let is_wanted =
             |item: &str| items.is_none_or(|items| items.contains(item)) && !own.contains(item);
         let long = Self::unpack_profile(row.profile.unwrap_or_default(), detail, is_wanted);
-        let mut long = long.ok_or(SealError::Malformed { what: LongProfileRow::WHAT })?;
+        let mut long = long.ok_or(SealError::Malformed { what: LongProfileRecord::WHAT })?;
 
         for (part, added) in [
             (&mut self.profile.explicit, long.profile.explicit),
@@ -55,9 +55,9 @@ impl UserHead {
     }
 
     /// Moves all items into a long profile. The showings stay, since most events change them.
-    pub(crate) fn take_long_profile(&mut self) -> LongProfileRow {
+    pub(crate) fn take_long_profile(&mut self) -> LongProfileRecord {
         let showings = take(&mut self.profile.showings);
-        let row = LongProfileRow { format: FORMAT, profile: Some(self.pack_profile()) };
+        let row = LongProfileRecord { format: FORMAT, profile: Some(self.pack_profile()) };
         self.profile = Default::default();
         self.profile.showings = showings;
         self.older_days.clear();

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_proto::failure::FailureCode;
-use bailiwick_proto::store::{EventRow, LineOutcome, UsersOutcome, UsersRefusal};
+use bailiwick_proto::store::{EventRecord, LineOutcome, UsersOutcome, UsersRefusal};
 use bytes::Bytes;
 use prost::Message as _;
 
-use super::consent::ConsentState;
+use super::consent::PrivacyChoices;
 use crate::crypto::SealError;
 
 /// Release 0.4 knows this refusal by its text, so the text must stay while that release can be in a group.
@@ -54,7 +54,7 @@ impl CommandRefusal {
     }
 
     /// Returns the refusal of a request from before the user's last choice.
-    pub fn too_late() -> Self {
+    pub fn superseded() -> Self {
         let reason = "a later choice is stored already; read it, and choose again";
         Self::new(UsersRefusal::Late, reason)
     }
@@ -164,11 +164,11 @@ pub struct CommandOutcome {
     /// The number of unreadable buckets that an expiry has deleted.
     pub damaged: u32,
     /// The purchases that were taken back, as far as a day's revenue has them.
-    pub refunds: Vec<EventRow>,
+    pub refunds: Vec<EventRecord>,
     /// The purchases that are stored or counted, by their `order_line`.
     pub lines: BTreeMap<u64, LineOutcome>,
     /// The consent after a command that changes it.
-    pub consent: Option<ConsentState>,
+    pub consent: Option<PrivacyChoices>,
 }
 
 impl CommandOutcome {
@@ -194,7 +194,7 @@ impl CommandOutcome {
                 is_clock_behind: cause == FailureCode::ClockBehind,
             });
         }
-        let consent = outcome.consent.as_ref().map(ConsentState::from_record).transpose();
+        let consent = outcome.consent.as_ref().map(PrivacyChoices::from_record).transpose();
         Ok(Self {
             accepted: outcome.accepted,
             duplicates: outcome.duplicates,

@@ -1,6 +1,6 @@
 //! The stored form of a profile: a column for each field of its entries.
 
-use bailiwick_proto::store::{FurthestPlay, Interaction, PackedProfile, ProfileRow};
+use bailiwick_proto::store::{FurthestPlay, Interaction, PackedProfile, ProfileRecord};
 
 use super::event::EventKind;
 use super::head::{HeadDetail, UserHead};
@@ -140,7 +140,7 @@ impl UserHead {
 }
 
 /// Lists the items of a profile in the order of [`PackedProfile`]. One may come several times.
-pub(super) fn list_packed_items(profile: &ProfileRow) -> impl Iterator<Item = &String> {
+pub(super) fn list_packed_items(profile: &ProfileRecord) -> impl Iterator<Item = &String> {
     let entries = profile.explicit.iter().chain(&profile.behaviour).chain(&profile.follows);
     entries.map(|entry| &entry.item).chain(&profile.older)
 }

@@ -6,7 +6,7 @@
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
-use bailiwick_proto::store::{FurthestPlay, Interaction, ProfileRow};
+use bailiwick_proto::store::{FurthestPlay, Interaction, ProfileRecord};
 use bailiwick_proto::validate::EventKindSet;
 use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
@@ -26,14 +26,14 @@ pub(super) const PROFILE_BYTES_MAX: usize = 48 << 10;
 
 /// A profile that a command is changing.
 pub(crate) struct ProfileBuilder {
-    row: ProfileRow,
+    row: ProfileRecord,
     changed: bool,
     /// The version that says what an entry keeps.
     log_version: LogVersion,
 }
 
 impl ProfileBuilder {
-    pub(crate) fn new(row: Option<ProfileRow>) -> Self {
+    pub(crate) fn new(row: Option<ProfileRecord>) -> Self {
         Self { row: row.unwrap_or_default(), changed: false, log_version: LogVersion::FIRST }
     }
 
@@ -163,12 +163,12 @@ impl ProfileBuilder {
     }
 
     /// Returns the record to write, sorted and within its limits. Returns `None` if nothing changed.
-    pub(crate) fn into_record(self) -> Option<ProfileRow> {
+    pub(crate) fn into_record(self) -> Option<ProfileRecord> {
         self.changed.then(|| self.fit_limits())
     }
 
     /// Returns that record, also if nothing changed.
-    pub(crate) fn fit_limits(mut self) -> ProfileRow {
+    pub(crate) fn fit_limits(mut self) -> ProfileRecord {
         self.row.format = FORMAT;
         // Showings have room of their own, so that they displace nothing that the user did.
         let mut showings = std::mem::take(&mut self.row.showings);
@@ -181,7 +181,7 @@ impl ProfileBuilder {
             dropped.extend(remove_oldest(&mut self.row));
         }
         self.record_dropped_items(dropped, previous);
-        ProfileRow { showings, ..self.row }
+        ProfileRecord { showings, ..self.row }
     }
 
     /// Records the ids of items whose entries were dropped, now or in `previous` commands. The newest ids are
@@ -314,7 +314,7 @@ pub(super) fn sort_newest_first(part: &mut [Interaction]) {
     part.sort_by(|a, b| compare_age(b, a));
 }
 
-fn remove_oldest(row: &mut ProfileRow) -> Option<Interaction> {
+fn remove_oldest(row: &mut ProfileRecord) -> Option<Interaction> {
     let explicit_is_older = match (row.explicit.last(), row.behaviour.last()) {
         (Some(explicit), Some(behaviour)) => compare_age(explicit, behaviour).is_lt(),
         (explicit, _) => explicit.is_some(),
@@ -350,7 +350,7 @@ mod tests {
         }
     }
 
-    fn after(events: &[UserEvent]) -> ProfileRow {
+    fn after(events: &[UserEvent]) -> ProfileRecord {
         let mut builder = ProfileBuilder::new(None);
         for e in events {
             builder.add_event(e);
@@ -379,7 +379,7 @@ mod tests {
     /// is room, and the record stays within its limits.
     #[test]
     fn a_long_history_is_bounded_and_its_newest_are_remembered() {
-        let mut row = ProfileRow::default();
+        let mut row = ProfileRecord::default();
         for part in 0..100 {
             let mut builder = ProfileBuilder::new(Some(row));
             let events = part * 1000..(part + 1) * 1000;
@@ -423,7 +423,7 @@ mod tests {
 
     #[test]
     fn impressions_feed_nothing() {
-        assert_eq!(after(&[event("a", EventKind::Impression, 1)]), ProfileRow::default());
+        assert_eq!(after(&[event("a", EventKind::Impression, 1)]), ProfileRecord::default());
     }
 
     #[test]

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, GroupId, ItemId};
 use bailiwick_proto::store::{
-    ConsentRow, DecisionFacts, HeadRow, KeptRefusals, KeyRow, Sealed, SealedRow, WrappedKey,
+    ConsentRecord, DecisionFacts, HeadRecord, KeptRefusals, KeyRecord, Sealed, SealedRecord,
+    WrappedKey,
 };
 use prost::Message as _;
 
@@ -50,7 +51,7 @@ impl KeptPart for DecisionFacts {
     const PURPOSE: &'static str = "kept facts";
 }
 
-impl KeptPart for ConsentRow {
+impl KeptPart for ConsentRecord {
     const PURPOSE: &'static str = "earlier answers";
 }
 
@@ -260,8 +261,8 @@ impl RecordCipher {
 
     /// Returns the wrapped key in a key record.
     pub(crate) fn decode_wrapped_key(row: &[u8]) -> Result<WrappedKey, SealError> {
-        let row: KeyRow = decode_record(row)?;
-        row.key.ok_or(SealError::Malformed { what: KeyRow::WHAT })
+        let row: KeyRecord = decode_record(row)?;
+        row.key.ok_or(SealError::Malformed { what: KeyRecord::WHAT })
     }
 
     /// Opens a user's key record. Records from before log version 10 have no head.
@@ -271,12 +272,13 @@ impl RecordCipher {
         row: &[u8],
         detail: HeadDetail,
     ) -> Result<(WrappedKey, DataKey, Option<UserHead>), SealError> {
-        let KeyRow { key, head, .. } = decode_record(row)?;
-        let wrapped = key.ok_or(SealError::Malformed { what: KeyRow::WHAT })?;
+        let KeyRecord { key, head, .. } = decode_record(row)?;
+        let wrapped = key.ok_or(SealError::Malformed { what: KeyRecord::WHAT })?;
         let key = self.unwrap_data_key(user, &wrapped)?;
         let open = |sealed| {
             let row = decode_record(&key.open_record(&self.key_context(user), &sealed)?)?;
-            UserHead::from_record(row, detail).ok_or(SealError::Malformed { what: HeadRow::WHAT })
+            UserHead::from_record(row, detail)
+                .ok_or(SealError::Malformed { what: HeadRecord::WHAT })
         };
         let head = head.map(open).transpose()?;
         Ok((wrapped, key, head))
@@ -289,8 +291,8 @@ impl RecordCipher {
         at: &[u8],
         value: &[u8],
     ) -> Result<M, SealError> {
-        let row: SealedRow = decode_record(value)?;
-        let body = row.body.ok_or(SealError::Malformed { what: SealedRow::WHAT })?;
+        let row: SealedRecord = decode_record(value)?;
+        let body = row.body.ok_or(SealError::Malformed { what: SealedRecord::WHAT })?;
         decode_record(&key.open_record(&SealContext::for_row(&self.group, at), &body)?)
     }
 }

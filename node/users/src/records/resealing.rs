@@ -1,7 +1,7 @@
 //! Seals stored records again: under another data key, or for another group.
 
 use bailiwick_core::ids::GroupId;
-use bailiwick_proto::store::{Sealed, SealedRow};
+use bailiwick_proto::store::{Sealed, SealedRecord};
 
 use super::command_batch::CommandBatch;
 use super::outcome::ApplyError;
@@ -16,16 +16,16 @@ pub(crate) struct RecordResealer<'a> {
 }
 
 impl RecordResealer<'_> {
-    /// Writes the `SealedRow` in `value` under the key `at`.
+    /// Writes the `SealedRecord` in `value` under the key `at`.
     pub(crate) fn rewrite_record(
         &self,
         batch: &mut CommandBatch<'_, '_>,
         at: &[u8],
         value: &[u8],
     ) -> Result<(), ApplyError> {
-        let SealedRow { format, body } = decode_record(value)?;
+        let SealedRecord { format, body } = decode_record(value)?;
         let body = body.map(|body| self.seal_again(batch, at, &body)).transpose()?;
-        batch.put_plain(at.to_vec(), &SealedRow { format, body })
+        batch.put_plain(at.to_vec(), &SealedRecord { format, body })
     }
 
     pub(crate) fn seal_again(

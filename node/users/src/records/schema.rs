@@ -5,8 +5,8 @@ use bailiwick_core::ids::ItemId;
 use bailiwick_core::report::day_to_month;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::store::{
-    CaseRow, CensusRow, CounterRow, ErasureRow, Expire, ExposureLabel, LogHeadRow, OrderMarkRow,
-    OutboxRow, RevenueRow, TallyRow, TestStateRow, TombstoneRow,
+    CaseRecord, CensusRecord, CounterRecord, ErasureRecord, Expire, ExposureLabel, LogHeadRecord,
+    OrderMarkRecord, OutboxRecord, RevenueRecord, TallyRecord, TestStateRecord, TombstoneRecord,
 };
 use prost::Message as _;
 
@@ -17,7 +17,7 @@ use crate::crypto::{DEFAULT_TENANT, UserKey};
 /// The version of the group's commands and records.
 pub const FORMAT: u32 = 1;
 /// The most bytes of a message in a record. The rest of the record's limit is for sealing.
-pub const ROW_BYTES_MAX: usize = 60 << 10;
+pub const RECORD_BYTES_MAX: usize = 60 << 10;
 /// The number of parts that a user's blocked items are divided into, so that each part fits a record. A keyed hash
 /// of the item chooses the part.
 pub const BLOCK_PARTS: u8 = 32;
@@ -36,91 +36,91 @@ pub const ORDER_HASH_DAYS_MIN: u32 = 7;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum UsersRecordKind {
-    /// user -> `KeyRow`: the wrapped data key, and the head*.
+    /// user -> `KeyRecord`: the wrapped data key, and the head*.
     Key = b'k',
-    /// user -> `ConsentRow`*
+    /// user -> `ConsentRecord`*
     Consent = b'c',
-    /// user -> `FactsRow`*: the facts that decide whether training may use the user's data.
+    /// user -> `FactsRecord`*: the facts that decide whether training may use the user's data.
     Facts = b'a',
-    /// user -> `InterestsRow`*
+    /// user -> `InterestsRecord`*
     Interests = b'i',
-    /// user -> `ProfileRow`*
+    /// user -> `ProfileRecord`*
     Profile = b'p',
-    /// user -> `LongProfileRow`*: the profile of a user with many items. The head has the newest changes.
+    /// user -> `LongProfileRecord`*: the profile of a user with many items. The head has the newest changes.
     LongProfile = b'H',
-    /// user, part -> `BlocksRow`*
+    /// user, part -> `BlocksRecord`*
     Blocks = b'b',
-    /// user -> `SlicesRow`*
+    /// user -> `SlicesRecord`*
     Slices = b'v',
-    /// user, id of an event -> `EventRow`*
+    /// user, id of an event -> `EventRecord`*
     Event = b'e',
-    /// user, upper bound of the events' ids -> `BucketRow`*
+    /// user, upper bound of the events' ids -> `BucketRecord`*
     Bucket = b'u',
     /// user, id of an item -> empty: the user is counted for the item.
     ItemUser = b'f',
-    /// item -> `CounterRow`, in plain text: it counts users and names none. From log version 14 on, the item is sealed.
+    /// item -> `CounterRecord`, in plain text: it counts users and names none. From log version 14 on, the item is sealed.
     Counter = b'n',
-    /// item, 0, item -> `CounterRow`, in plain text: it counts the users who bought both in one aggregate order.
+    /// item, 0, item -> `CounterRecord`, in plain text: it counts the users who bought both in one aggregate order.
     /// From log version 14 on, baskets take its place, and that of `KindCounter`.
     Pair = b'o',
-    /// day -> `BasketKeyRow`: the wrapped key of the baskets that were counted that day.
+    /// day -> `BasketKeyRecord`: the wrapped key of the baskets that were counted that day.
     BasketKey = b'D',
-    /// day, hash keyed with the day's salt -> `BasketRow`, sealed under that day's basket key. It names no user.
+    /// day, hash keyed with the day's salt -> `BasketRecord`, sealed under that day's basket key. It names no user.
     /// A record of former counters stands under the day of their last count. The day of its key follows the hash.
     Basket = b'B',
-    /// -> `SaltRow`: the wrapped salt of the newest day with anonymous events.
+    /// -> `SaltRecord`: the wrapped salt of the newest day with anonymous events.
     Salt = b's',
     /// day, deduplication hash -> empty. A deduplication hash keyed with the day's salt was seen that day. A
     /// deduplication hash keyed with a tombstone's key is the id of an event that was erased the day before. The
-    /// deduplication hash of an order has an `OrderRow`, and that of a buyer a `BuyerRow`, both sealed under the salt.
+    /// deduplication hash of an order has an `OrderRecord`, and that of a buyer a `BuyerRecord`, both sealed under the salt.
     /// A hash that only a browser has brought has the value 1.
     DedupHash = b'm',
-    /// user -> `TombstoneRow`, in plain text: the user's erasure, reset and departure. Its refusals are sealed.
+    /// user -> `TombstoneRecord`, in plain text: the user's erasure, reset and departure. Its refusals are sealed.
     Tombstone = b't',
-    /// hash of a receipt's id -> `ErasureRow`, in plain text: the progress of an erasure. It names no user.
+    /// hash of a receipt's id -> `ErasureRecord`, in plain text: the progress of an erasure. It names no user.
     Erasure = b'r',
-    /// user, hash of a message -> `OutboxRow`, in plain text. A key of the domain seals the user's id and choices in it.
+    /// user, hash of a message -> `OutboxRecord`, in plain text. A key of the domain seals the user's id and choices in it.
     Outbox = b'X',
-    /// -> `ScanRow`, in plain text.
+    /// -> `ScanRecord`, in plain text.
     Scan = b'x',
-    /// -> `DeparturesRow`, in plain text. It names no user.
+    /// -> `DeparturesRecord`, in plain text. It names no user.
     Departures = b'd',
-    /// user -> `MergedRow`*
+    /// user -> `MergedRecord`*
     Merged = b'j',
-    /// day, `ListLabel` -> `TallyRow`, in plain text: it counts lists and reactions, and names no user. The records of
+    /// day, `ListLabel` -> `TallyRecord`, in plain text: it counts lists and reactions, and names no user. The records of
     /// experiments have the day 0.
     Tally = b'y',
-    /// user, id of a case -> `CaseRow`, in plain text: staff had a request or a complaint of the user.
+    /// user, id of a case -> `CaseRecord`, in plain text: staff had a request or a complaint of the user.
     Case = b'q',
-    /// user, id of a case -> `ComplaintRow`*
+    /// user, id of a case -> `ComplaintRecord`*
     Complaint = b'w',
-    /// log, file -> `LogHeadRow`, in plain text. Only a domain's first group has them.
+    /// log, file -> `LogHeadRecord`, in plain text. Only a domain's first group has them.
     LogHead = b'h',
-    /// day, `CensusLabel` -> `CensusRow`, in plain text: it counts lists or answers, and names no user. Only a domain's
+    /// day, `CensusLabel` -> `CensusRecord`, in plain text: it counts lists or answers, and names no user. Only a domain's
     /// first group has them.
     Census = b'z',
     /// number -> `OrderedStatement`, in plain text. Only a domain's first group has them.
     Statement = b'g',
     /// -> `HomeLearning`, in plain text. Only a domain's first group has it.
     Learning = b'l',
-    /// language -> `ShopRow`, in plain text. The record without a language has the shop's other fields, and the record
+    /// language -> `ShopRecord`, in plain text. The record without a language has the shop's other fields, and the record
     /// `history` its last changes. Only a domain's first group has them.
     Shop = b'P',
-    /// hash of a kind of items, or of two -> `CounterRow`, in plain text: it counts the users of aggregate orders.
+    /// hash of a kind of items, or of two -> `CounterRecord`, in plain text: it counts the users of aggregate orders.
     KindCounter = b'K',
-    /// keyed hash of an order's number and line -> `OrderMarkRow`, in plain text. It names no user. Only a domain's first
+    /// keyed hash of an order's number and line -> `OrderMarkRecord`, in plain text. It names no user. Only a domain's first
     /// group has those of lines. Those of sales stand beside their revenue, and those of answers beside their tally.
     OrderHash = b'O',
-    /// -> `OrderSpanRow`, in plain text. Only a domain's first group has it.
+    /// -> `OrderSpanRecord`, in plain text. Only a domain's first group has it.
     OrderSpan = b'S',
-    /// day, `ListLabel` -> `RevenueRow`, in plain text: it adds up purchases, and names no user.
+    /// day, `ListLabel` -> `RevenueRecord`, in plain text: it adds up purchases, and names no user.
     Revenue = b'R',
-    /// -> `LineageRow`, in plain text. Only groups that a restore has divided have it.
+    /// -> `LineageRecord`, in plain text. Only groups that a restore has divided have it.
     Lineage = b'L',
-    /// first day of a month, `ExposureLabel`, hash of a creator or an item -> `ExposureRow`, in plain text. It names no
+    /// first day of a month, `ExposureLabel`, hash of a creator or an item -> `ExposureRecord`, in plain text. It names no
     /// user.
     Exposure = b'E',
-    /// id of an A/B test -> `TestStateRow`, in plain text. Only a domain's first group has them.
+    /// id of an A/B test -> `TestStateRecord`, in plain text. Only a domain's first group has them.
     TestState = b'T',
 }
 
@@ -211,7 +211,7 @@ impl UsersRecordKind {
         }
     }
 
-    /// Returns whether records of this kind are a `SealedRow` under their user's data key.
+    /// Returns whether records of this kind are a `SealedRecord` under their user's data key.
     pub(crate) fn is_sealed_for_user(self) -> bool {
         self.is_erasable() && !matches!(self, Self::Key | Self::ItemUser)
     }
@@ -332,71 +332,72 @@ macro_rules! roots {
     )*};
 }
 roots! {
-    KeyRow: "a key row",
-    SealedRow: "a sealed row",
-    ConsentRow: "a consent row",
-    FactsRow: "a facts row",
-    InterestsRow: "an interests row",
-    ProfileRow: "a profile row",
-    BlocksRow: "a blocks row",
-    SlicesRow: "a slices row",
-    EventRow: "an event row",
-    HeadRow: "a head",
-    LongProfileRow: "a long profile",
-    BucketRow: "a bucket of events",
-    ScanRow: "the row of the scan",
-    DeparturesRow: "the row of departures",
-    CounterRow: "a counter row",
-    OrderRow: "an order's row",
-    BasketKeyRow: "the key of a day's baskets",
-    BasketRow: "a basket",
-    BuyerRow: "a buyer's orders",
-    SaltRow: "a salt row",
-    TombstoneRow: "a tombstone",
-    ErasureRow: "an erasure's row",
-    OutboxRow: "a row of the outbox",
-    MergedRow: "a row of merged users",
-    TallyRow: "a tally",
-    CaseRow: "a case",
-    ComplaintRow: "a complaint",
-    LogHeadRow: "the head of a log",
-    CensusRow: "a cell of the census",
+    KeyRecord: "a key row",
+    SealedRecord: "an encrypted record",
+    ConsentRecord: "a consent row",
+    FactsRecord: "a facts row",
+    InterestsRecord: "an interests row",
+    ProfileRecord: "a profile row",
+    BlocksRecord: "a blocks row",
+    SlicesRecord: "a slices row",
+    EventRecord: "an event row",
+    HeadRecord: "a head",
+    LongProfileRecord: "a long profile",
+    BucketRecord: "a bucket of events",
+    ScanRecord: "the row of the scan",
+    DeparturesRecord: "the row of departures",
+    CounterRecord: "a counter row",
+    OrderRecord: "an order's row",
+    BasketKeyRecord: "the key of a day's baskets",
+    BasketRecord: "a basket",
+    BuyerRecord: "a buyer's orders",
+    SaltRecord: "a salt row",
+    TombstoneRecord: "a tombstone",
+    ErasureRecord: "an erasure's row",
+    OutboxRecord: "a row of the outbox",
+    MergedRecord: "a row of merged users",
+    TallyRecord: "a tally",
+    CaseRecord: "a case",
+    ComplaintRecord: "a complaint",
+    LogHeadRecord: "the head of a log",
+    CensusRecord: "a cell of the census",
     OrderedStatement: "a statement",
     HomeLearning: "the row of learning",
-    ShopRow: "a part of the shop",
-    OrderMarkRow: "the mark of an order",
-    OrderSpanRow: "the span of orders",
-    RevenueRow: "a cell of revenue",
-    LineageRow: "the row of the lineage",
-    ExposureRow: "a count of exposure",
-    TestStateRow: "the state of an A/B test",
+    ShopRecord: "a part of the shop",
+    OrderMarkRecord: "the mark of an order",
+    OrderSpanRecord: "the span of orders",
+    RevenueRecord: "a cell of revenue",
+    LineageRecord: "the row of the lineage",
+    ExposureRecord: "a count of exposure",
+    TestStateRecord: "the state of an A/B test",
 }
 
 /// Returns whether a record that belongs to no living user is past its time.
 pub(crate) fn is_record_expired(key: &[u8], value: &[u8], limits: &Expire) -> bool {
     match UsersRecordKind::from_key(key) {
         // A backend may keep an old address for ever. So the tombstone of a move stays until the user is erased.
-        Some(UsersRecordKind::Tombstone) => decode_record(value).is_ok_and(|row: TombstoneRow| {
-            find_written_at(&row).0 < limits.traces_before_ms
-                && (row.life == 0 || row.left_ms != Some(row.asked_ms))
-                && row.refusals.is_none()
-                && row.forwarding.is_none()
-        }),
-        // The receiver's data have expired by then.
-        Some(UsersRecordKind::Outbox) => {
-            decode_record(value).is_ok_and(|row: OutboxRow| row.queued_ms < limits.traces_before_ms)
+        Some(UsersRecordKind::Tombstone) => {
+            decode_record(value).is_ok_and(|row: TombstoneRecord| {
+                find_written_at(&row).0 < limits.traces_before_ms
+                    && (row.life == 0 || row.left_ms != Some(row.asked_ms))
+                    && row.refusals.is_none()
+                    && row.forwarding.is_none()
+            })
         }
+        // The receiver's data have expired by then.
+        Some(UsersRecordKind::Outbox) => decode_record(value)
+            .is_ok_and(|row: OutboxRecord| row.queued_ms < limits.traces_before_ms),
         Some(UsersRecordKind::Erasure) => decode_record(value)
-            .is_ok_and(|row: ErasureRow| row.erased_ms < limits.traces_before_ms),
+            .is_ok_and(|row: ErasureRecord| row.erased_ms < limits.traces_before_ms),
         Some(UsersRecordKind::Counter | UsersRecordKind::Pair | UsersRecordKind::KindCounter) => {
-            decode_record(value).is_ok_and(|row: CounterRow| {
+            decode_record(value).is_ok_and(|row: CounterRecord| {
                 row.people == 0 && row.at_ms < limits.counters_before_ms
             })
         }
         Some(kind @ (UsersRecordKind::BasketKey | UsersRecordKind::Basket)) => kind
             .read_day_part(key)
             .is_some_and(|(day, _)| i64::from(day) * DAY_MS < limits.counters_before_ms),
-        Some(UsersRecordKind::Tally) => decode_record(value).is_ok_and(|row: TallyRow| {
+        Some(UsersRecordKind::Tally) => decode_record(value).is_ok_and(|row: TallyRecord| {
             i64::from(row.last_day) * DAY_MS < limits.counters_before_ms
         }),
         // Only this month and the last are read.
@@ -406,32 +407,37 @@ pub(crate) fn is_record_expired(key: &[u8], value: &[u8], limits: &Expire) -> bo
             })
         }
         // A running test notes its share each day.
-        Some(UsersRecordKind::TestState) => decode_record(value).is_ok_and(|row: TestStateRow| {
-            row.shares.iter().all(|share| share.at_ms < limits.counters_before_ms)
-        }),
-        Some(UsersRecordKind::Case) => decode_record(value).is_ok_and(|row: CaseRow| {
+        Some(UsersRecordKind::TestState) => {
+            decode_record(value).is_ok_and(|row: TestStateRecord| {
+                row.shares.iter().all(|share| share.at_ms < limits.counters_before_ms)
+            })
+        }
+        Some(UsersRecordKind::Case) => decode_record(value).is_ok_and(|row: CaseRecord| {
             row.answered_ms.is_some_and(|answered_ms| answered_ms < limits.traces_before_ms)
         }),
-        Some(UsersRecordKind::LogHead) => decode_record(value).is_ok_and(|row: LogHeadRow| {
+        Some(UsersRecordKind::LogHead) => decode_record(value).is_ok_and(|row: LogHeadRecord| {
             !row.lengths.is_empty() && row.expires_ms < limits.heads_before_ms
         }),
         // A month expires whole. Otherwise its sum would give away each day that leaves it.
-        Some(UsersRecordKind::Census) => decode_record(value).is_ok_and(|row: CensusRow| {
+        Some(UsersRecordKind::Census) => decode_record(value).is_ok_and(|row: CensusRecord| {
             let last_day = *day_to_month(row.label.unwrap_or_default().day).end();
             i64::from(last_day) * DAY_MS < limits.traces_before_ms
         }),
         Some(kind @ UsersRecordKind::Revenue) => kind.read_day_part(key).is_some_and(|(day, _)| {
             // A record with buyers is from log version 13, whose months expire whole.
-            let is_daily = decode_record(value).is_ok_and(|row: RevenueRow| row.buyers.is_empty());
+            let is_daily =
+                decode_record(value).is_ok_and(|row: RevenueRecord| row.buyers.is_empty());
             let last_day = if is_daily { day } else { *day_to_month(day).end() };
             i64::from(last_day) * DAY_MS < limits.counters_before_ms
         }),
         // `heads_before_ms` is the time of the scan.
-        Some(UsersRecordKind::OrderHash) => decode_record(value).is_ok_and(|row: OrderMarkRow| {
-            (i64::from(row.day) + 1) * DAY_MS < limits.counters_before_ms
-                && (i64::from(row.marked_day) + i64::from(ORDER_HASH_DAYS_MIN)) * DAY_MS
-                    < limits.heads_before_ms
-        }),
+        Some(UsersRecordKind::OrderHash) => {
+            decode_record(value).is_ok_and(|row: OrderMarkRecord| {
+                (i64::from(row.day) + 1) * DAY_MS < limits.counters_before_ms
+                    && (i64::from(row.marked_day) + i64::from(ORDER_HASH_DAYS_MIN)) * DAY_MS
+                        < limits.heads_before_ms
+            })
+        }
         _ => false,
     }
 }
@@ -457,7 +463,7 @@ pub(crate) fn shop_history_key() -> Vec<u8> {
 }
 
 /// Returns the key of a record of the outbox. The same message to the same receiver has one record.
-pub fn outbox_row_key(row: &OutboxRow) -> Vec<u8> {
+pub fn outbox_row_key(row: &OutboxRecord) -> Vec<u8> {
     let mut content = row.domain().as_bytes().to_vec();
     if let Some(message) = &row.message {
         message.encode(&mut content);

@@ -5,8 +5,8 @@ use bailiwick_core::report::{
     TallyKind, WeightedTally,
 };
 use bailiwick_proto::store::{
-    CensusLabel, CensusRow, ExposureChange, ListLabel, RevenueRow, TallyChange, TallyRow,
-    TestStateRow,
+    CensusLabel, CensusRecord, ExposureChange, ListLabel, RevenueRecord, TallyChange, TallyRecord,
+    TestStateRecord,
 };
 use prost::Message as _;
 
@@ -40,11 +40,11 @@ pub struct ReportChanges<'a> {
     /// Lists, reactions and answers.
     pub tallies: &'a [TallyChange],
     /// The regulator's cells.
-    pub census: &'a [CensusRow],
+    pub census: &'a [CensusRecord],
     /// The exposure of creators and explored items.
     pub exposures: &'a [ExposureChange],
     /// The decisions of A/B tests.
-    pub test_states: &'a [TestStateRow],
+    pub test_states: &'a [TestStateRecord],
 }
 
 /// One stored cell.
@@ -56,16 +56,16 @@ pub struct StoredTally {
     pub tally: Tally,
 }
 
-impl From<TallyRow> for StoredTally {
-    fn from(row: TallyRow) -> Self {
-        Self { days: [row.first_day, row.last_day], tally: row_to_tally(row) }
+impl From<TallyRecord> for StoredTally {
+    fn from(row: TallyRecord) -> Self {
+        Self { days: [row.first_day, row.last_day], tally: record_to_tally(row) }
     }
 }
 
 impl StoredTally {
-    pub(crate) fn into_record(self) -> TallyRow {
+    pub(crate) fn into_record(self) -> TallyRecord {
         let [first_day, last_day] = self.days;
-        TallyRow { format: FORMAT, first_day, last_day, ..tally_to_row(self.tally) }
+        TallyRecord { format: FORMAT, first_day, last_day, ..tally_to_record(self.tally) }
     }
 }
 
@@ -73,7 +73,7 @@ pub(crate) fn words_to_people(words: Vec<u64>) -> PeopleSketch {
     PeopleSketch(words.try_into().unwrap_or_default())
 }
 
-fn row_to_tally(row: TallyRow) -> Tally {
+fn record_to_tally(row: TallyRecord) -> Tally {
     let mut further = row.further_counts.chunks(FURTHER_KINDS);
     let mut feedback = row.feedback_counts.chunks(FEEDBACK_KINDS);
     let mut buckets = Vec::new();
@@ -86,20 +86,26 @@ fn row_to_tally(row: TallyRow) -> Tally {
     Tally {
         buckets,
         people: words_to_people(row.people),
-        revenue: row.revenue.into_iter().map(|(name, row)| (name, row_to_revenue(row))).collect(),
+        revenue: row
+            .revenue
+            .into_iter()
+            .map(|(name, row)| (name, record_to_revenue(row)))
+            .collect(),
         respondents: words_to_people(row.respondents),
-        weighted: row.weighted.map(|row| WeightedTally { sums: row_to_tally(*row), counts }.into()),
+        weighted: row
+            .weighted
+            .map(|row| WeightedTally { sums: record_to_tally(*row), counts }.into()),
     }
 }
 
 /// Leaves out the parts that are empty, so that a replica of an earlier release writes the same bytes.
-fn tally_to_row(tally: Tally) -> TallyRow {
+fn tally_to_record(tally: Tally) -> TallyRecord {
     let Tally { buckets, people, revenue, respondents, weighted } = tally;
-    let mut row = TallyRow {
+    let mut row = TallyRecord {
         people: people.0.into(),
         respondents: respondents.0.into(),
-        revenue: revenue.into_iter().map(|(name, own)| (name, revenue_to_row(own))).collect(),
-        ..TallyRow::default()
+        revenue: revenue.into_iter().map(|(name, own)| (name, revenue_to_record(own))).collect(),
+        ..TallyRecord::default()
     };
     for counts in &buckets {
         let (first, later) = counts.split_at(TallyKind::FIRST_KINDS);
@@ -115,7 +121,7 @@ fn tally_to_row(tally: Tally) -> TallyRow {
     }
     if let Some(weighted) = weighted {
         row.weighted_counts = weighted.counts.into();
-        row.weighted = Some(tally_to_row(weighted.sums).into());
+        row.weighted = Some(tally_to_record(weighted.sums).into());
     }
     row
 }
@@ -171,13 +177,13 @@ pub fn label_to_revenue_cells(label: &ListLabel, currency: &str) -> ListCells {
     ListCells { of_day: priced(of_day), of_experiment: of_experiment.map(whole_arm) }
 }
 
-pub(crate) fn row_to_revenue(row: RevenueRow) -> RevenueTally {
+pub(crate) fn record_to_revenue(row: RevenueRecord) -> RevenueTally {
     RevenueTally { amounts: row.amounts, purchases: row.purchases }
 }
 
-pub(crate) fn revenue_to_row(tally: RevenueTally) -> RevenueRow {
+pub(crate) fn revenue_to_record(tally: RevenueTally) -> RevenueRecord {
     let RevenueTally { amounts, purchases } = tally;
-    RevenueRow { format: FORMAT, amounts, purchases, buyers: Vec::new() }
+    RevenueRecord { format: FORMAT, amounts, purchases, buyers: Vec::new() }
 }
 
 /// Returns the key of a cell. With an empty label, it is the start of a day's keys.
@@ -197,8 +203,8 @@ pub(crate) fn census_key(day: u32, label: &CensusLabel) -> Vec<u8> {
 }
 
 /// Returns the record of a cell of the census.
-pub fn census_to_row(label: CensusLabel, cell: CensusCell) -> CensusRow {
-    CensusRow {
+pub fn census_to_record(label: CensusLabel, cell: CensusCell) -> CensusRecord {
+    CensusRecord {
         format: FORMAT,
         label: Some(label),
         count: cell.count,
@@ -209,7 +215,7 @@ pub fn census_to_row(label: CensusLabel, cell: CensusCell) -> CensusRow {
     }
 }
 
-pub(crate) fn row_to_census(row: CensusRow) -> (CensusLabel, CensusCell) {
+pub(crate) fn record_to_census(row: CensusRecord) -> (CensusLabel, CensusCell) {
     let moments = row.moments.as_chunks().0;
     let cell = CensusCell {
         count: row.count,

@@ -10,7 +10,7 @@ use bailiwick_core::ids::{EventId, UnixMillis};
 use bailiwick_core::policy::{Consent, PersonalizationToggle, SensitiveConsent};
 use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::store::{
-    ChangeOrigin, ConsentRow, KeptRefusals, PersonChange, TombstoneRow, WrappedKey,
+    ChangeOrigin, ConsentRecord, KeptRefusals, PersonChange, TombstoneRecord, WrappedKey,
 };
 use bailiwick_raft::types::LogVersion;
 
@@ -22,8 +22,8 @@ use super::schema::{FORMAT, UsersRecordKind, dedup_hash_key};
 use crate::crypto::{DataKey, SealError, UserKey};
 use crate::last_choice::{ChoiceHistory, TombstoneTimes};
 use crate::{
-    AnswerMeaning, BEFORE_ANY_CHOICE, ConsentState, Datum, DatumFate, DatumSource, KnownUser,
-    PurposeSwitches, UserAnswer as _,
+    AnswerMeaning, BEFORE_ANY_CHOICE, DataDisposition, DataOrigin, DataSource, PrivacyChoices,
+    PurposeSwitches, UserAnswer as _, UserPrivacyState,
 };
 
 /// The age up to which the ids of erased events are remembered. No event waits that long to be sent again.
@@ -36,33 +36,33 @@ pub(crate) fn tombstone_key(user: &UserKey) -> Vec<u8> {
 
 /// Returns the time at which a user without records moved away. Before log version 13, a move shows only as an erasure
 /// that the user did not ask for.
-pub(crate) fn find_departure(row: &TombstoneRow) -> Option<UnixMillis> {
+pub(crate) fn find_departure(row: &TombstoneRecord) -> Option<UnixMillis> {
     let unwished_ms = row.wished_ms.filter(|ms| *ms != row.asked_ms).map(|_| row.asked_ms);
     row.left_ms.or(unwished_ms).filter(|ms| *ms > 0).map(UnixMillis)
 }
 
 /// Returns the time of the last reset, or of the last erasure that the user asked for.
-pub(crate) fn find_forgotten_at(row: &TombstoneRow) -> Option<UnixMillis> {
+pub(crate) fn find_forgotten_at(row: &TombstoneRecord) -> Option<UnixMillis> {
     row.wished_ms.max(row.reset_ms).filter(|ms| *ms > 0).map(UnixMillis)
 }
 
 /// Returns the times that a tombstone tells about its user.
-pub(crate) fn tombstone_to_times(row: &TombstoneRow) -> KnownUser {
-    let is_wished = row.wished_ms == Some(row.asked_ms);
-    let is_moved = row.wished_ms.is_some() && !is_wished;
+pub(crate) fn tombstone_to_times(row: &TombstoneRecord) -> UserPrivacyState {
+    let is_user_requested = row.wished_ms == Some(row.asked_ms);
+    let is_moved = row.wished_ms.is_some() && !is_user_requested;
     let times = TombstoneTimes {
         asked_ms: row.asked_ms,
         applied_ms: row.erased_ms,
         reset_until: row.reset_ms.map(UnixMillis),
         has_cause: row.wished_ms.is_some(),
-        is_wished,
+        is_user_requested,
         moved_at: is_moved.then_some(UnixMillis(row.asked_ms.max(row.erased_ms))),
     };
-    KnownUser {
+    UserPrivacyState {
         erased_at: Some(UnixMillis(row.wished_ms.unwrap_or(row.asked_ms))).filter(|at| at.0 > 0),
-        forgotten_at: find_forgotten_at(row),
+        history_deleted_until: find_forgotten_at(row),
         tombstone: Some(times),
-        ..KnownUser::default()
+        ..UserPrivacyState::default()
     }
 }
 
@@ -70,12 +70,12 @@ pub(crate) fn tombstone_to_times(row: &TombstoneRow) -> KnownUser {
 pub(crate) fn tombstone_to_choices(
     cipher: &RecordCipher,
     user: &UserKey,
-    row: &TombstoneRow,
-) -> Result<ConsentState, SealError> {
-    let mut choices = ConsentState { left_at: find_departure(row), ..ConsentState::default() };
+    row: &TombstoneRecord,
+) -> Result<PrivacyChoices, SealError> {
+    let mut choices = PrivacyChoices { left_at: find_departure(row), ..PrivacyChoices::default() };
     let malformed = |_| SealError::Malformed { what: "a tombstone" };
     let refusals: KeptRefusals = cipher.open_kept(user, row.refusals.as_ref())?.unwrap_or_default();
-    let parting: ConsentRow = cipher.open_kept(user, row.earlier.as_ref())?.unwrap_or_default();
+    let parting: ConsentRecord = cipher.open_kept(user, row.earlier.as_ref())?.unwrap_or_default();
     choices.earlier = ChoiceHistory::from_rows(&parting.earlier).map_err(malformed)?;
     choices.purposes = PurposeSwitches::from_rows(&refusals.purposes).map_err(malformed)?;
     if let Some(at_ms) = refusals.consent_ms {
@@ -90,11 +90,11 @@ pub(crate) fn tombstone_to_choices(
         choices.toggle = PersonalizationToggle::Off;
         choices.answered_at.toggle = UnixMillis(at_ms);
     }
-    Ok(ConsentState { asked_at: choices.find_last_answer(), ..choices })
+    Ok(PrivacyChoices { requested_at: choices.last_answered_at(), ..choices })
 }
 
 /// Returns the part of the choices that outlives an erasure.
-pub(crate) fn choices_to_refusals(choices: &ConsentState) -> Option<KeptRefusals> {
+pub(crate) fn choices_to_refusals(choices: &PrivacyChoices) -> Option<KeptRefusals> {
     let date = |meaning, at: UnixMillis| (meaning == AnswerMeaning::Refuses).then_some(at.0);
     let refusals = KeptRefusals {
         consent_ms: date(choices.consent.meaning(), choices.answered_at.consent),
@@ -107,7 +107,7 @@ pub(crate) fn choices_to_refusals(choices: &ConsentState) -> Option<KeptRefusals
 }
 
 /// Returns the time at which the last erasure or reset was applied.
-pub(crate) fn find_written_at(row: &TombstoneRow) -> UnixMillis {
+pub(crate) fn find_written_at(row: &TombstoneRecord) -> UnixMillis {
     UnixMillis(row.erased_ms.max(row.reset_applied_ms()))
 }
 
@@ -116,24 +116,24 @@ pub(crate) fn find_written_at(row: &TombstoneRow) -> UnixMillis {
 pub(crate) struct EventArrival {
     pub(crate) origin: ChangeOrigin,
     /// [`BEFORE_ANY_CHOICE`] for imported events without a time of their own.
-    pub(crate) asked_at: UnixMillis,
+    pub(crate) requested_at: UnixMillis,
     pub(crate) log_version: LogVersion,
 }
 
 /// An opened tombstone. It is empty for a user who has none.
 #[derive(Default)]
-pub(crate) struct ErasureRecord {
-    row: Option<TombstoneRow>,
+pub(crate) struct OpenTombstone {
+    row: Option<TombstoneRecord>,
     /// The key for the deduplication hashes of erased event ids; `None` once they are gone.
     dedup_key: Option<DataKey>,
 }
 
-impl ErasureRecord {
+impl OpenTombstone {
     /// Reads the erasure from the tombstone, as of `now`.
     pub(crate) fn from_record(
         cipher: &RecordCipher,
         user: &UserKey,
-        row: Option<TombstoneRow>,
+        row: Option<TombstoneRecord>,
         now: UnixMillis,
     ) -> Result<Self, SealError> {
         // INVARIANT: the key is unwrapped only while it is needed. Later, the epoch that wraps it may be gone.
@@ -143,11 +143,11 @@ impl ErasureRecord {
         Ok(Self { row, dedup_key: hash_key })
     }
 
-    pub(crate) fn row(&self) -> Option<&TombstoneRow> {
+    pub(crate) fn row(&self) -> Option<&TombstoneRecord> {
         self.row.as_ref()
     }
 
-    pub(crate) fn forgotten_at(&self) -> Option<UnixMillis> {
+    pub(crate) fn history_deleted_until(&self) -> Option<UnixMillis> {
         self.row.as_ref().and_then(find_forgotten_at)
     }
 
@@ -165,26 +165,26 @@ impl ErasureRecord {
     /// Refuses a request that was made before the erasure.
     pub(crate) fn check_not_erased_since(
         &self,
-        asked_at: UnixMillis,
+        requested_at: UnixMillis,
     ) -> Result<(), CommandRefusal> {
-        if self.is_erased_after(asked_at) { Err(CommandRefusal::too_late()) } else { Ok(()) }
+        if self.is_erased_after(requested_at) { Err(CommandRefusal::superseded()) } else { Ok(()) }
     }
 
-    /// Returns whether the user asked for erasure later than `asked_at`. A request without a time does not
+    /// Returns whether the user asked for erasure later than `requested_at`. A request without a time does not
     /// count as earlier.
-    pub(crate) fn is_erased_after(&self, asked_at: UnixMillis) -> bool {
-        asked_at.0 != 0 && self.row.as_ref().is_some_and(|row| asked_at.0 < row.asked_ms)
+    pub(crate) fn is_erased_after(&self, requested_at: UnixMillis) -> bool {
+        requested_at.0 != 0 && self.row.as_ref().is_some_and(|row| requested_at.0 < row.asked_ms)
     }
 
     /// Returns whether a command drops an event: by its request, its time or its id. `has` tells whether a record exists.
     pub(crate) fn is_past(
         &self,
         event: &UserEvent,
-        EventArrival { origin, asked_at, log_version }: EventArrival,
+        EventArrival { origin, requested_at, log_version }: EventArrival,
         has: impl Fn(&[u8]) -> bool,
     ) -> bool {
         let Some(row) = &self.row else { return false };
-        if self.is_erased_after(asked_at) {
+        if self.is_erased_after(requested_at) {
             return true;
         }
         if injected_bug!(ReviveErased) {
@@ -195,14 +195,15 @@ impl ErasureRecord {
         let is_transfer = origin == ChangeOrigin::Transfer
             && log_version >= LogVersion::CHOICE_RECORD
             && knows_cause;
-        let command = DatumSource::Command {
-            lacks_time: asked_at == BEFORE_ANY_CHOICE,
+        let command = DataSource::Command {
+            lacks_time: requested_at == BEFORE_ANY_CHOICE,
             outlasts_reset: matches!(event.kind, EventKind::Block | EventKind::Unblock),
         };
-        let source = if is_transfer { DatumSource::Transfer } else { command };
-        let fate = tombstone_to_times(row).judge(Datum { at: event.at, source }).fate;
-        if is_transfer || fate == DatumFate::Forgotten {
-            return fate == DatumFate::Forgotten;
+        let source = if is_transfer { DataSource::Transfer } else { command };
+        let fate =
+            tombstone_to_times(row).check_access(DataOrigin { at: event.at, source }).disposition;
+        if is_transfer || fate == DataDisposition::Forgotten {
+            return fate == DataDisposition::Forgotten;
         }
         let Some((key, day)) = self.dedup_key.as_ref().zip(dedup_day(row)) else { return false };
         // Deduplication hashes of an erasure on the day before still exist, under a day of their own.
@@ -224,7 +225,7 @@ impl ErasureRecord {
 
 /// Returns the day under which the deduplication hashes of erased event ids are stored: the day after the erasure. The
 /// deduplication hashes are deleted with that day.
-fn dedup_day(row: &TombstoneRow) -> Option<u32> {
+fn dedup_day(row: &TombstoneRecord) -> Option<u32> {
     day_of(find_written_at(row))?.checked_add(1)
 }
 
@@ -234,14 +235,14 @@ fn erased_event_hash_key(key: &DataKey, day: u32, id: &EventId) -> Vec<u8> {
 
 /// The times of an erasure, and the epoch that it begins.
 pub(crate) struct ErasureStamp {
-    pub(crate) asked_at: UnixMillis,
+    pub(crate) requested_at: UnixMillis,
     pub(crate) erased_at: UnixMillis,
     pub(crate) erasure_epoch: u64,
 }
 
 /// A tombstone that an erasure or a reset is about to write.
 pub(crate) struct PendingTombstone {
-    row: TombstoneRow,
+    row: TombstoneRecord,
     dedup_key: DataKey,
 }
 
@@ -250,16 +251,16 @@ impl PendingTombstone {
     pub(crate) fn new(
         cipher: &RecordCipher,
         user: &UserKey,
-        previous: ErasureRecord,
-        ErasureStamp { asked_at, erased_at, erasure_epoch }: ErasureStamp,
+        previous: OpenTombstone,
+        ErasureStamp { requested_at, erased_at, erasure_epoch }: ErasureStamp,
         proposed: &WrappedKey,
     ) -> Result<Self, SealError> {
-        let row = TombstoneRow {
-            asked_ms: asked_at.0,
+        let row = TombstoneRecord {
+            asked_ms: requested_at.0,
             erased_ms: erased_at.0,
             life: erasure_epoch,
             reset_ms: previous.row().and_then(|row| row.reset_ms),
-            ..TombstoneRow::default()
+            ..TombstoneRecord::default()
         };
         Self::from_record(cipher, user, previous, row, proposed)
     }
@@ -269,8 +270,8 @@ impl PendingTombstone {
     pub(crate) fn from_record(
         cipher: &RecordCipher,
         user: &UserKey,
-        previous: ErasureRecord,
-        row: TombstoneRow,
+        previous: OpenTombstone,
+        row: TombstoneRecord,
         proposed: &WrappedKey,
     ) -> Result<Self, SealError> {
         let existing = previous.row.and_then(|row| row.marks).zip(previous.dedup_key);
@@ -278,10 +279,10 @@ impl PendingTombstone {
             Some(existing) => existing,
             None => (proposed.clone(), cipher.unwrap_dedup_key(user, proposed)?),
         };
-        Ok(Self { row: TombstoneRow { format: FORMAT, marks: Some(wrapped), ..row }, dedup_key })
+        Ok(Self { row: TombstoneRecord { format: FORMAT, marks: Some(wrapped), ..row }, dedup_key })
     }
 
-    pub(crate) fn row(&self) -> &TombstoneRow {
+    pub(crate) fn row(&self) -> &TombstoneRecord {
         &self.row
     }
 

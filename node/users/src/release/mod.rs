@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bailiwick_base::injected_bug;
 use bailiwick_core::ids::{ItemId, UnixMillis};
-use bailiwick_core::policy::CountFloors;
+use bailiwick_core::policy::PrivacyThresholds;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_learning::{
     CountedItem, CountryLanguages, DailyCount, DomainLists, DomainOrders, EventTimeline,
@@ -48,7 +48,7 @@ pub struct ListedItem {
 /// The counts of a domain. They leave it only as lists and trends that keep the floors.
 #[derive(Default)]
 pub struct CountRelease {
-    floors: CountFloors,
+    thresholds: PrivacyThresholds,
     sensitive: BTreeSet<u32>,
     dates: Vec<(UnixMillis, u32)>,
     items: Vec<CountedItem>,
@@ -69,10 +69,10 @@ impl CountRelease {
         numbering: &ItemNumbering,
         groups: &[GroupCounts],
         users: &mut [UserHistory],
-        floors: CountFloors,
+        thresholds: PrivacyThresholds,
     ) -> Self {
         let items = vec![CountedItem::default(); numbering.len()];
-        let mut release = Self { floors, items, ..Self::default() };
+        let mut release = Self { thresholds, items, ..Self::default() };
         let kinds: BTreeSet<_> = catalog.iter().filter_map(|item| item.kind).collect();
         let kinds: BTreeMap<_, _> = kinds.into_iter().zip(0..).collect();
         for item in catalog {
@@ -84,11 +84,11 @@ impl CountRelease {
                 own.kind = item.kind.and_then(|hash| kinds.get(&hash).copied());
             }
         }
-        release.return_rate = average_returns(users, floors.k_min);
-        release.languages = count_readers(catalog, numbering, users, floors.k_min);
+        release.return_rate = average_returns(users, thresholds.k_min);
+        release.languages = count_readers(catalog, numbering, users, thresholds.k_min);
         let histories_by_item = count_takers(numbering.len(), users);
         let renamed = count_missing_users(users, numbering);
-        drop_unsupported_skips(numbering.len(), users, floors.for_ordinary_items().item_min);
+        drop_unsupported_skips(numbering.len(), users, thresholds.for_ordinary_items().item_min);
         release.withhold_sensitive_items(users, &histories_by_item);
         release.add_counters(groups, &renamed, numbering, users, &histories_by_item);
         let sensitive = release.sensitive.clone();
@@ -110,7 +110,7 @@ impl CountRelease {
         numbering: &ItemNumbering,
         groups: &[GroupCounts],
         users: &mut [UserHistory],
-        floors: CountFloors,
+        thresholds: PrivacyThresholds,
     ) -> Self {
         let sensitive = catalog.iter().filter(|item| item.is_sensitive);
         let sensitive: BTreeSet<_> =
@@ -120,7 +120,7 @@ impl CountRelease {
             user.uncounted = user.drop_skips().items.iter().copied().collect();
         }
 
-        let release = Self::new(catalog, numbering, groups, users, floors);
+        let release = Self::new(catalog, numbering, groups, users, thresholds);
         let popular = release.popular.as_slice().iter().filter(|it| !sensitive.contains(&it.item));
         let popular = PopularList::new(popular.copied().collect());
         Self { popular, languages: CountryLanguages::default(), ..release }
@@ -128,7 +128,7 @@ impl CountRelease {
 
     /// A sensitive item is in no order, and in histories only if enough of them have it.
     fn withhold_sensitive_items(&self, users: &mut [UserHistory], histories_by_item: &[u32]) {
-        let item_min = self.floors.for_sensitive_items().item_min;
+        let item_min = self.thresholds.for_sensitive_items().item_min;
         let is_withheld = |item: &u32| {
             self.sensitive.contains(item) && histories_by_item.get(*item as usize) < Some(&item_min)
         };
@@ -146,13 +146,13 @@ impl CountRelease {
         users: &[UserHistory],
         histories_by_item: &[u32],
     ) {
-        let k_min = self.floors.k_min;
+        let k_min = self.thresholds.k_min;
         let counters = groups.iter().flat_map(|group| &group.items).chain(renamed);
         let today = counters.clone().map(|(_, count)| count.day).max().unwrap_or_default();
         let all = sum_items(counters, numbering, today);
         let confirmed = groups.iter().flat_map(|group| &group.confirmed_items).chain(renamed);
         let confirmed = sum_items(confirmed, numbering, today);
-        let item_min = self.floors.for_ordinary_items().item_min;
+        let item_min = self.thresholds.for_ordinary_items().item_min;
         let is_supported = |item: u32| histories_by_item.get(item as usize) >= Some(&item_min);
         let of_histories = weigh_histories(numbering.len(), users, is_supported, today);
         let mut popular = Vec::new();
@@ -184,7 +184,8 @@ impl CountRelease {
                 own.users = sum.count_people(histories);
                 own.weight = refade(sum);
                 if users < k_min && own.weight > 0.0 {
-                    popular.extend(own.round_popularity(item, self.floors.for_ordinary_items()));
+                    popular
+                        .extend(own.round_popularity(item, self.thresholds.for_ordinary_items()));
                 }
             }
         }
@@ -209,7 +210,7 @@ impl CountRelease {
         numbering: &ItemNumbering,
         kinds: &BTreeMap<u64, u32>,
     ) {
-        let k_min = self.floors.k_min;
+        let k_min = self.thresholds.k_min;
         let of_browsers = WitnessedOrders { is_unconfirmed: true, ..of_shop };
         self.by_item.pairs = of_shop.sum_item_pairs(numbering);
         admit_pairs(&mut self.by_item.pairs, of_browsers.sum_item_pairs(numbering), k_min);
@@ -218,8 +219,8 @@ impl CountRelease {
     }
 
     /// Returns the floors that it keeps.
-    pub fn floors(&self) -> CountFloors {
-        self.floors
+    pub fn thresholds(&self) -> PrivacyThresholds {
+        self.thresholds
     }
 
     /// Builds the lists from all or a part of what [`Self::new`] has left of the histories. Computes for long.
@@ -231,9 +232,10 @@ impl CountRelease {
         histories: &[TimedHistory<'_>],
         customers: &[Vec<Purchase>],
     ) -> Result<DomainLists, TrainingDataError> {
-        let Self { floors, items, by_item, by_kind, .. } = self;
-        let mut lists = DomainLists::build(items.len(), histories, floors.for_ordinary_items())?;
-        lists.raise_pair_floor(&self.sensitive, floors.for_sensitive_items().pair_min);
+        let Self { thresholds, items, by_item, by_kind, .. } = self;
+        let mut lists =
+            DomainLists::build(items.len(), histories, thresholds.for_ordinary_items())?;
+        lists.raise_pair_floor(&self.sensitive, thresholds.for_sensitive_items().pair_min);
         lists.popular = self.popular.clone();
         lists.return_rate = self.return_rate;
         lists.languages = self.languages.clone();
@@ -247,12 +249,12 @@ impl CountRelease {
         }
         let taken: Vec<_> = users.iter().map(UserHistory::drop_skips).collect();
         lists.recount_pairs(&taken.iter().map(|user| user.timed()).collect::<Vec<_>>());
-        lists.raise_pair_floor(&self.sensitive, self.floors.for_sensitive_items().pair_min);
+        lists.raise_pair_floor(&self.sensitive, self.thresholds.for_sensitive_items().pair_min);
     }
 
     /// Sorts the events of these histories, for the trends of past moments.
     pub fn build_timeline(&self, histories: &[TimedHistory<'_>]) -> EventTimeline {
-        let item_min = self.floors.for_ordinary_items().item_min;
+        let item_min = self.thresholds.for_ordinary_items().item_min;
         EventTimeline::new(self.items.len(), histories, self.dates.clone(), item_min)
     }
 

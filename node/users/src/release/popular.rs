@@ -7,7 +7,7 @@ use bailiwick_core::ids::ItemId;
 use bailiwick_core::limits::LEADING_POPULAR_ITEMS_MAX;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_learning::count_proven_users;
-use bailiwick_proto::store::CounterRow;
+use bailiwick_proto::store::CounterRecord;
 use bytes::Bytes;
 use parking_lot::RwLock;
 
@@ -96,7 +96,7 @@ struct ItemCounter {
 struct PopularityRank(i64);
 
 impl ItemCounter {
-    fn from_record(row: &CounterRow, weighting: PlayWeighting) -> Self {
+    fn from_record(row: &CounterRecord, weighting: PlayWeighting) -> Self {
         let linked = row.people;
         let counted = row.day_best;
         let joint = row.joint_people;
@@ -171,7 +171,7 @@ impl ItemPopularity {
     }
 
     fn decode_counter(&self, value: &[u8]) -> Option<ItemCounter> {
-        decode_record::<CounterRow>(value)
+        decode_record::<CounterRecord>(value)
             .ok()
             .map(|row| ItemCounter::from_record(&row, self.weighting))
     }
@@ -253,19 +253,19 @@ mod tests {
         }
     }
 
-    fn batch(item: &str, row: &CounterRow) -> (Bytes, Option<Bytes>) {
+    fn batch(item: &str, row: &CounterRecord) -> (Bytes, Option<Bytes>) {
         let key = UsersRecordKind::Counter.named_key(item);
         (key.into(), Some(row.encode_to_vec().into()))
     }
 
-    fn row(people: u32, day_best: u32, weight: f64, day: i64) -> CounterRow {
-        CounterRow {
+    fn row(people: u32, day_best: u32, weight: f64, day: i64) -> CounterRecord {
+        CounterRecord {
             format: 1,
             people,
             day_best,
             weight,
             at_ms: day * DAY_MS,
-            ..CounterRow::default()
+            ..CounterRecord::default()
         }
     }
 

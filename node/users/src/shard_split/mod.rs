@@ -12,13 +12,15 @@ mod inheritance;
 use std::collections::BTreeMap;
 
 use bailiwick_core::ids::GroupId;
-use bailiwick_proto::store::{CounterRow, ErasedLearning, ErasureRow, LineageRow, TombstoneRow};
+use bailiwick_proto::store::{
+    CounterRecord, ErasedLearning, ErasureRecord, LineageRecord, TombstoneRecord,
+};
 use bailiwick_raft::store::machine::{CommandPosition, KeyValue, StateView};
 use bailiwick_raft::types::LogVersion;
 use bytes::Bytes;
 use prost::Message as _;
 
-pub use self::inheritance::InheritedRows;
+pub use self::inheritance::InheritedRecords;
 use self::inheritance::MovedUser;
 use crate::commands::user_writer::{delete_user, withdraw_counts};
 use crate::crypto::{DomainSecret, UserKey};
@@ -96,13 +98,13 @@ struct ErasureMoment {
 }
 
 /// The records of one page, by the number of the child shard that gets them.
-pub type SplitPage = BTreeMap<u16, InheritedRows>;
+pub type SplitPage = BTreeMap<u16, InheritedRecords>;
 
 /// The split of one group. A missing epoch key halts the view that it works on.
 pub struct ShardSplit<'a> {
     parent: &'a RecordCipher,
     secret: &'a DomainSecret,
-    lineage: LineageRow,
+    lineage: LineageRecord,
     /// The kinds that are left, the next one last. Tombstones come before erasures, and the salt before the
     /// deduplication hashes.
     kinds: Vec<UsersRecordKind>,
@@ -114,7 +116,7 @@ pub struct ShardSplit<'a> {
 
 impl<'a> ShardSplit<'a> {
     /// Begins the split after which the parent and its child shards have this lineage.
-    pub fn new(parent: &'a RecordCipher, secret: &'a DomainSecret, lineage: LineageRow) -> Self {
+    pub fn new(parent: &'a RecordCipher, secret: &'a DomainSecret, lineage: LineageRecord) -> Self {
         let kinds = UsersRecordKind::ALL.into_iter().rev();
         let kinds = kinds.filter(|kind| choose_fate(*kind) != RecordFate::Untouched).collect();
         Self {
@@ -146,22 +148,24 @@ impl<'a> ShardSplit<'a> {
         let Some(kind) = self.kinds.last().copied() else { return page };
         let sealed_counters = UsersRecordKind::Counter.named_key([SEALED_NAME_MARK]);
         self.has_sealed_counters |= !view.scan_prefix(&sealed_counters, None, 1).is_empty();
-        let rows = view.scan_prefix(&kind.prefix(), self.last_key.as_deref(), RECORDS_PER_PAGE);
-        self.last_key = rows.get(RECORDS_PER_PAGE - 1).map(|row| row.key.clone());
+        let records = view.scan_prefix(&kind.prefix(), self.last_key.as_deref(), RECORDS_PER_PAGE);
+        self.last_key = records.get(RECORDS_PER_PAGE - 1).map(|record| record.key.clone());
         if self.last_key.is_none() {
             self.kinds.pop();
         }
         let parent = self.parent;
         let at = self.first_position();
-        for row in rows {
-            write_batch(parent, view, at, |batch| self.assign_record(batch, kind, row, &mut page));
+        for record in records {
+            write_batch(parent, view, at, |batch| {
+                self.assign_record(batch, kind, record, &mut page)
+            });
         }
         if !self.is_unfinished() {
             let key = UsersRecordKind::Lineage.prefix();
-            let row =
+            let record =
                 KeyValue { key: key.clone().into(), value: self.lineage.encode_to_vec().into() };
             for child_shard in page.values_mut() {
-                child_shard.rows.push(row.clone());
+                child_shard.records.push(record.clone());
             }
             write_batch(parent, view, at, |batch| batch.put_plain(key, &self.lineage));
         }
@@ -171,7 +175,7 @@ impl<'a> ShardSplit<'a> {
     /// Puts records of the parent into the view of a child shard.
     pub fn give_records(
         &self,
-        inheritance: InheritedRows,
+        inheritance: InheritedRecords,
         child_shard: &RecordCipher,
         view: &mut StateView<'_>,
     ) {
@@ -184,7 +188,7 @@ impl<'a> ShardSplit<'a> {
 
     fn first_position(&self) -> CommandPosition {
         let index = self.lineage.first_index;
-        CommandPosition { index, term: 0, log_version: LogVersion::DIVIDED_GROUPS }
+        CommandPosition { index, term: 0, log_version: LogVersion::SHARD_SPLIT }
     }
 
     fn parent_number(&self) -> u16 {
@@ -202,10 +206,10 @@ impl<'a> ShardSplit<'a> {
         &mut self,
         batch: &mut CommandBatch<'_, '_>,
         kind: UsersRecordKind,
-        row: KeyValue,
+        record: KeyValue,
         page: &mut SplitPage,
     ) -> Result<(), ApplyError> {
-        let user = kind.read_user_part(&row.key).map(|(user, _)| user);
+        let user = kind.read_user_part(&record.key).map(|(user, _)| user);
         match (choose_fate(kind), user) {
             (RecordFate::LeadsUser, Some(user)) => {
                 if let Some(child_shard) = page.get_mut(&self.group_of(&user)) {
@@ -215,19 +219,20 @@ impl<'a> ShardSplit<'a> {
             (RecordFate::FollowsUser, Some(user)) => {
                 let group = self.group_of(&user);
                 if kind == UsersRecordKind::Tombstone
-                    && let Ok(TombstoneRow { life, erased_ms, .. }) = decode_record(&row.value)
+                    && let Ok(TombstoneRecord { life, erased_ms, .. }) =
+                        decode_record(&record.value)
                 {
                     self.erasure_groups.insert(ErasureMoment { log_index: life, erased_ms }, group);
                 }
-                move_record(batch, row, page.get_mut(&group));
+                move_record(batch, record, page.get_mut(&group));
             }
-            (RecordFate::FollowsTombstone, _) => self.take_erasure(batch, row, page)?,
+            (RecordFate::FollowsTombstone, _) => self.take_erasure(batch, record, page)?,
             (RecordFate::Shared, _) => {
                 for child_shard in page.values_mut() {
-                    child_shard.rows.push(row.clone());
+                    child_shard.records.push(record.clone());
                 }
             }
-            (RecordFate::SetAside, _) => self.set_counter_aside(batch, &row)?,
+            (RecordFate::SetAside, _) => self.set_counter_aside(batch, &record)?,
             (RecordFate::LeadsUser | RecordFate::FollowsUser | RecordFate::Untouched, _) => {}
         }
         Ok(())
@@ -238,18 +243,18 @@ impl<'a> ShardSplit<'a> {
     fn take_erasure(
         &self,
         batch: &mut CommandBatch<'_, '_>,
-        row: KeyValue,
+        record: KeyValue,
         page: &mut SplitPage,
     ) -> Result<(), ApplyError> {
-        let erasure: ErasureRow = decode_record(&row.value)?;
+        let erasure: ErasureRecord = decode_record(&record.value)?;
         let moment = ErasureMoment { log_index: erasure.log_index, erased_ms: erasure.erased_ms };
         if let Some(group) = self.erasure_groups.get(&moment) {
-            move_record(batch, row, page.get_mut(group));
+            move_record(batch, record, page.get_mut(group));
         } else {
-            let uncounted = ErasureRow { learning: ErasedLearning::No.into(), ..erasure };
-            let copy = KeyValue { value: uncounted.encode_to_vec().into(), ..row };
+            let uncounted = ErasureRecord { learning: ErasedLearning::No.into(), ..erasure };
+            let copy = KeyValue { value: uncounted.encode_to_vec().into(), ..record };
             for child_shard in page.values_mut() {
-                child_shard.rows.push(copy.clone());
+                child_shard.records.push(copy.clone());
             }
         }
         Ok(())
@@ -258,45 +263,46 @@ impl<'a> ShardSplit<'a> {
     fn set_counter_aside(
         &self,
         batch: &mut CommandBatch<'_, '_>,
-        row: &KeyValue,
+        record: &KeyValue,
     ) -> Result<(), ApplyError> {
-        let mut counter: CounterRow = decode_record(&row.value)?;
+        let mut counter: CounterRecord = decode_record(&record.value)?;
         set_users_aside(&mut counter, self.lineage.former_groups.len() == 1);
-        batch.put_plain(row.key.to_vec(), &counter)
+        batch.put_plain(record.key.to_vec(), &counter)
     }
 }
 
 fn move_record(
     batch: &mut CommandBatch<'_, '_>,
-    row: KeyValue,
-    child_shard: Option<&mut InheritedRows>,
+    record: KeyValue,
+    child_shard: Option<&mut InheritedRecords>,
 ) {
     if let Some(child_shard) = child_shard {
-        batch.delete(row.key.to_vec());
-        child_shard.rows.push(row);
+        batch.delete(record.key.to_vec());
+        child_shard.records.push(record);
     }
 }
 
 /// A user with a damaged head moves too, and can still be erased.
 fn take_user(batch: &mut CommandBatch<'_, '_>, user: UserKey) -> Result<MovedUser, ApplyError> {
     let kinds = UsersRecordKind::ALL.into_iter().filter(|kind| kind.is_erasable());
-    let rows = kinds.flat_map(|kind| batch.stored_records(&kind.user_record_key(&user))).collect();
+    let records =
+        kinds.flat_map(|kind| batch.stored_records(&kind.user_record_key(&user))).collect();
     let counts = skip_damaged(withdraw_counts(batch, &user))?.unwrap_or_default();
     for (item, _) in &counts {
         keep_joint_buyers(batch, counter_key(item))?;
         keep_joint_buyers(batch, batch.cipher.seal_counter_key(item)?)?;
     }
     delete_user(batch, &user);
-    Ok(MovedUser { user, rows, counts })
+    Ok(MovedUser { user, records, counts })
 }
 
 /// A counter goes with its group's last user. But the buyers of an import are those of the whole domain.
 fn keep_joint_buyers(batch: &mut CommandBatch<'_, '_>, key: Vec<u8>) -> Result<(), ApplyError> {
     if !batch.contains_key(&key)
         && let Some(stored) = batch.stored_range(&key[..]..=&key, 1).pop()
-        && let Ok(row @ CounterRow { joint_people: 1.., .. }) = decode_record(&stored.value)
+        && let Ok(record @ CounterRecord { joint_people: 1.., .. }) = decode_record(&stored.value)
     {
-        batch.put_plain(key, &CounterRow { people: 0, weight: 0.0, ..row })?;
+        batch.put_plain(key, &CounterRecord { people: 0, weight: 0.0, ..record })?;
     }
     Ok(())
 }

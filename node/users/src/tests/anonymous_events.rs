@@ -50,7 +50,7 @@ fn a_new_day_destroys_yesterdays_salt_and_marks() {
     };
     assert!(!left.iter().any(|row| is_old(&row.key)));
     let wrapped_old =
-        crate::records::record_cipher::decode_record::<bailiwick_proto::store::SaltRow>(&salt)
+        crate::records::record_cipher::decode_record::<bailiwick_proto::store::SaltRecord>(&salt)
             .unwrap();
     let secret = wrapped_old.salt.unwrap().sealed;
     assert!(!left.iter().any(|row| row.value.windows(secret.len()).any(|w| w == secret)));

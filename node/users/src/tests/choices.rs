@@ -51,10 +51,15 @@ fn a_refusal_outlives_erasures_and_new_rows_until_its_user_lifts_it() {
     let sensitive = Some(SensitiveConsent::No);
     replica.choose(
         "anna",
-        ConsentPatch { toggle, sensitive, asked_at: days_ago(9), ..consent(Consent::Withdrawn) },
+        ConsentPatch {
+            toggle,
+            sensitive,
+            requested_at: days_ago(9),
+            ..consent(Consent::Withdrawn)
+        },
     );
     let describe = |replica: &UsersReplica| {
-        let ConsentState { consent, sensitive, toggle, .. } = replica.read_known("anna").choices;
+        let PrivacyChoices { consent, sensitive, toggle, .. } = replica.read_known("anna").choices;
         format!("{consent} {sensitive} {toggle}")
     };
     for days in [8, 7] {
@@ -71,7 +76,7 @@ fn a_refusal_outlives_erasures_and_new_rows_until_its_user_lifts_it() {
     );
     replica.erase("anna", UserErasure::default(), NOW);
     replica.expire_tombstones();
-    assert_eq!(replica.read_known("anna"), KnownUser::default());
+    assert_eq!(replica.read_known("anna"), UserPrivacyState::default());
 }
 
 #[test]
@@ -83,7 +88,7 @@ fn nothing_from_before_a_reset_returns_by_its_time_by_its_id_or_without_a_time()
     replica.reset("anna", None, NOW.plus_ms(-5));
     let resent = UserEvent { at: NOW, ..rated };
     assert_eq!(replica.record_events("anna", &[resent, past_event("tea", "view", 9)]).erased, 2);
-    let undated = CommandTime { asked_at: BEFORE_ANY_CHOICE, proposed_at: NOW };
+    let undated = CommandTime { requested_at: BEFORE_ANY_CHOICE, proposed_at: NOW };
     let rows = [test_event("row", "tea", "like")];
     let import = replica.builder.record_linked_events(
         &replica.reader(),
@@ -99,7 +104,7 @@ fn nothing_from_before_a_reset_returns_by_its_time_by_its_id_or_without_a_time()
     assert_eq!(replica.record_events("anna", &allowed).accepted, 2);
     assert_eq!(read::read_last_erasure(&replica.reader(), &anna).unwrap(), None);
     replica.erase("anna", UserErasure { is_move: true, ..Default::default() }, NOW);
-    assert_eq!(replica.read_known("anna").forgotten_at, Some(NOW.plus_ms(-5)));
+    assert_eq!(replica.read_known("anna").history_deleted_until, Some(NOW.plus_ms(-5)));
 }
 
 #[test]
@@ -121,7 +126,7 @@ fn a_reset_that_arrives_late_spares_what_came_after_it() {
     }
     replica.reset("anna", Some(days_ago(5)), NOW);
     let mut anna = replica.read_user("anna").unwrap();
-    assert_eq!(anna.known.forgotten_at.take(), Some(days_ago(5)));
+    assert_eq!(anna.known.history_deleted_until.take(), Some(days_ago(5)));
     anna.known.tombstone = None;
     assert_eq!(Some(anna), replica.read_user("twin"));
     assert_eq!(replica.read_events("anna"), later);

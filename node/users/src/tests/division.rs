@@ -1,7 +1,7 @@
 //! A restore divides a group into three. Each user, and each trace of one, is then in exactly one of them.
 
 use bailiwick_proto::store::{
-    ChangeOrigin, DecisionFacts, ForwardingAddress, ForwardingChange, JointBuyers, LineageRow,
+    ChangeOrigin, DecisionFacts, ForwardingAddress, ForwardingChange, JointBuyers, LineageRecord,
     OrdersChange,
 };
 
@@ -35,7 +35,7 @@ fn divide_with(
 ) -> Vec<UsersReplica> {
     let secret = test_secret();
     let cipher = cipher_of("users-eu-0");
-    let lineage = LineageRow {
+    let lineage = LineageRecord {
         format: 1,
         groups: GROUPS.into(),
         former_groups: vec![1],
@@ -195,13 +195,13 @@ fn people_without_a_link_keep_an_item_popular_and_never_count_twice() {
     let buy = |id: &str, item| {
         [UserEvent { order: "o".parse().ok(), ..test_event(id, item, "purchase") }]
     };
-    parent.group.log_version = LogVersion::DIVIDED_GROUPS;
+    parent.group.log_version = LogVersion::SHARD_SPLIT;
     for name in &names {
         aggregate(&mut parent, name, &buy("tent", "tent"), NOW).unwrap();
     }
     let mut groups = divide(parent);
     for it in &mut groups {
-        it.group.log_version = LogVersion::DIVIDED_GROUPS;
+        it.group.log_version = LogVersion::SHARD_SPLIT;
     }
     assert_eq!(list_popular(&groups, 20), [("tent".into(), 20.0)]);
     for name in &names {
@@ -321,7 +321,7 @@ fn a_child_shard_has_no_plain_item_id() {
 fn the_refusal_of_an_erased_user_is_sealed_and_opens_in_the_new_group() {
     let mut parent = UsersReplica::new();
     let anna = find_leaver();
-    parent.choose(&anna, ConsentPatch { asked_at: days_ago(9), ..consent(Consent::Withdrawn) });
+    parent.choose(&anna, ConsentPatch { requested_at: days_ago(9), ..consent(Consent::Withdrawn) });
     erase(&mut parent, &anna, 1, NOW);
     let home = &divide(parent)[group_of(&anna)];
     let choices = home.read_known(&anna).choices;

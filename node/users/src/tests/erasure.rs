@@ -4,9 +4,9 @@ use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::Consent;
 use bailiwick_core::time::DAY_MS;
-use bailiwick_proto::store::MergedRow;
+use bailiwick_proto::store::MergedRecord;
 use bailiwick_proto::store::users_command::Change;
-use bailiwick_proto::store::{ComplaintRow, TombstoneRow, UsersCommand, UsersRefusal};
+use bailiwick_proto::store::{ComplaintRecord, TombstoneRecord, UsersCommand, UsersRefusal};
 use bailiwick_raft::store::machine::KeyValue;
 use bailiwick_raft::types::LogVersion;
 use bailiwick_testseed::properties::*;
@@ -142,12 +142,12 @@ fn erase_a_whole_life(written_by: LogVersion) -> Vec<UsersRecordKind> {
     replica.record_events("p0", &(0..100).map(view).collect::<Vec<_>>());
     if written_by >= LogVersion::RIGHTS {
         let guests = vec![test_user_key("guest").as_bytes().to_vec()];
-        let merged = MergedRow { guests, ..MergedRow::default() };
+        let merged = MergedRecord { guests, ..MergedRecord::default() };
         let command = replica.builder.record_merge(&replica.reader(), &alice, merged, NOW.into());
         apply(&mut replica, &unpin_bytes(command.unwrap())).unwrap();
         let complaint =
             bailiwick_proto::v1::Complaint { text: "Why?".into(), ..Default::default() };
-        let row = ComplaintRow { complaint: Some(complaint), ..Default::default() };
+        let row = ComplaintRecord { complaint: Some(complaint), ..Default::default() };
         let command = replica.builder.record_complaint(&replica.reader(), &alice, row, NOW.into());
         apply(&mut replica, &unpin_bytes(command.unwrap())).unwrap();
     }
@@ -165,7 +165,7 @@ fn erase_a_whole_life(written_by: LogVersion) -> Vec<UsersRecordKind> {
     assert!(replica.popularity.top_items(1, 9).is_empty());
     assert_eq!(replica.read_events("p0"), []);
     let receipt = read::read_erasure(&replica.reader(), &[1; 32]).unwrap().unwrap();
-    assert_eq!((receipt.asked_at, receipt.erased_at), (NOW.plus_ms(5), NOW.plus_ms(5)));
+    assert_eq!((receipt.requested_at, receipt.erased_at), (NOW.plus_ms(5), NOW.plus_ms(5)));
     assert_eq!(receipt.slices, [("us".parse().unwrap(), None)]);
     before
 }
@@ -194,7 +194,7 @@ fn the_same_wish_again_changes_nothing() {
 fn what_was_made_for_a_life_that_is_over_does_not_bring_its_key_back() {
     let mut replica = UsersReplica::new();
     a_whole_life(&mut replica, "p0");
-    let key_row = of_kind(&replica, UsersRecordKind::Key).remove(0);
+    let key_record = of_kind(&replica, UsersRecordKind::Key).remove(0);
     // The proposer knew the old key. The command is under way while the user is erased.
     let under_way = likes(&replica, "p0", &[test_event("9", "318", "like")], NOW.plus_ms(9));
     let command = erasing(&replica, 1, NOW.plus_ms(5));
@@ -207,7 +207,7 @@ fn what_was_made_for_a_life_that_is_over_does_not_bring_its_key_back() {
     let after = UserEvent { at: NOW.plus_ms(9), ..test_event("9", "318", "like") };
     let rebuilt = likes(&replica, "p0", &[after], NOW.plus_ms(9));
     assert_eq!(apply(&mut replica, &rebuilt).unwrap().accepted, 1);
-    assert_ne!(of_kind(&replica, UsersRecordKind::Key), [key_row]);
+    assert_ne!(of_kind(&replica, UsersRecordKind::Key), [key_record]);
     let found = replica.read_user("p0").unwrap();
     assert_eq!((found.known.choices.consent, found.profile.explicit.len()), (Consent::None, 1));
     assert!(found.blocked_items.is_empty() && found.slices.is_empty());
@@ -220,12 +220,13 @@ fn what_is_of_before_comes_too_late() {
     let erase = erasing(
         &replica,
         1,
-        CommandTime { asked_at: NOW.plus_ms(50), proposed_at: NOW.plus_ms(60) },
+        CommandTime { requested_at: NOW.plus_ms(50), proposed_at: NOW.plus_ms(60) },
     );
     apply(&mut replica, &erase).unwrap();
     let at = |id: &str, ms: i64| UserEvent { at: NOW.plus_ms(ms), ..test_event(id, "318", "like") };
     let past = |replica: &mut UsersReplica, events: &[UserEvent], asked_ms: i64| {
-        let when = CommandTime { asked_at: NOW.plus_ms(asked_ms), proposed_at: NOW.plus_ms(100) };
+        let when =
+            CommandTime { requested_at: NOW.plus_ms(asked_ms), proposed_at: NOW.plus_ms(100) };
         let command = likes(replica, "p0", events, when);
         let applied = apply(replica, &command).unwrap();
         (applied.accepted, applied.erased)
@@ -240,9 +241,10 @@ fn what_is_of_before_comes_too_late() {
     let reader = replica.reader();
     let key = test_user_key("p0");
     let granted = ConsentPatch { consent: Some(Consent::Granted), ..ConsentPatch::default() };
-    let late = ConsentPatch { asked_at: NOW.plus_ms(49), ..granted };
-    let timely = ConsentPatch { asked_at: NOW.plus_ms(51), ..granted };
-    let when = |asked| CommandTime { asked_at: NOW.plus_ms(asked), proposed_at: NOW.plus_ms(100) };
+    let late = ConsentPatch { requested_at: NOW.plus_ms(49), ..granted };
+    let timely = ConsentPatch { requested_at: NOW.plus_ms(51), ..granted };
+    let when =
+        |asked| CommandTime { requested_at: NOW.plus_ms(asked), proposed_at: NOW.plus_ms(100) };
     let builder = &replica.builder;
     let interests =
         DeclaredInterests { categories: vec!["Drama".into()], ..DeclaredInterests::default() };
@@ -298,7 +300,7 @@ fn a_wish_that_was_held_up_does_not_undo_what_was_chosen_after_it() {
     let mut replica = UsersReplica::new();
     let granted = ConsentPatch {
         consent: Some(Consent::Granted),
-        asked_at: NOW.plus_ms(10),
+        requested_at: NOW.plus_ms(10),
         ..ConsentPatch::default()
     };
     let reader = replica.reader();
@@ -311,7 +313,7 @@ fn a_wish_that_was_held_up_does_not_undo_what_was_chosen_after_it() {
         erasing(
             replica,
             receipt,
-            CommandTime { asked_at: NOW.plus_ms(asked), proposed_at: NOW.plus_ms(30) },
+            CommandTime { requested_at: NOW.plus_ms(asked), proposed_at: NOW.plus_ms(30) },
         )
     };
     let late = wish(&replica, 1, 9);
@@ -368,8 +370,8 @@ fn a_tombstone_and_a_receipt_tell_nothing_of_the_person() {
     // unknown.
     let bare = |replica: &UsersReplica| {
         let row = of_kind(replica, UsersRecordKind::Tombstone).remove(0);
-        let row = TombstoneRow::decode(&row.value[..]).unwrap();
-        (TombstoneRow { life: 0, marks: None, ..row.clone() }, row.encoded_len())
+        let row = TombstoneRecord::decode(&row.value[..]).unwrap();
+        (TombstoneRecord { life: 0, marks: None, ..row.clone() }, row.encoded_len())
     };
     assert_eq!(bare(&replica), bare(&other));
     let alice = test_user_key("p0");
@@ -508,14 +510,14 @@ fn a_leader_whose_clock_is_behind_refuses_no_choice_and_no_erasure_for_good() {
     let anna = test_user_key("anna");
     let choose = |replica: &UsersReplica, answer, when: CommandTime| {
         let patch = ConsentPatch {
-            asked_at: when.asked_at,
+            requested_at: when.requested_at,
             consent: Some(answer),
             ..ConsentPatch::default()
         };
         replica.builder.put_consent(&replica.reader(), &anna, patch, when).unwrap()
     };
     let when = |asked_ms, stamp_ms| CommandTime {
-        asked_at: NOW.plus_ms(asked_ms),
+        requested_at: NOW.plus_ms(asked_ms),
         proposed_at: NOW.plus_ms(stamp_ms),
     };
     replica.apply(choose(&replica, Consent::Granted, when(0, 0))).unwrap();

@@ -1,6 +1,6 @@
 //! A new epoch gives each user a new data key, while reads and writes go on.
 
-use bailiwick_proto::store::{BucketRow, Expire, KeyRenewal};
+use bailiwick_proto::store::{BucketRecord, Expire, KeyRenewal};
 use bailiwick_testseed::SeededBytes;
 
 use super::*;
@@ -68,7 +68,7 @@ fn the_stolen_keys_open_no_row_and_the_user_notices_nothing() {
     assert_eq!(replica.record_events("anna", &list_events()).duplicates, 500);
 
     for row in replica.all_records() {
-        let opened = replica.cipher.open_record::<BucketRow>(&stolen, &row.key, &row.value);
+        let opened = replica.cipher.open_record::<BucketRecord>(&stolen, &row.key, &row.value);
         if UsersRecordKind::from_key(&row.key).unwrap().is_sealed_for_user() {
             assert!(matches!(opened, Err(SealError::DecryptionFailed { .. })), "{:?}", row.key);
         }

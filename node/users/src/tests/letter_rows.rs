@@ -1,6 +1,6 @@
 //! The records behind a letter, through each operation on their group: the shop, a card's reason, and an open request.
 
-use bailiwick_proto::store::{CaseChange, CaseRow, Sealed};
+use bailiwick_proto::store::{CaseChange, CaseRecord, Sealed};
 use bailiwick_proto::v1;
 
 use super::division::{divide, erase, find_leaver, group_of};
@@ -15,9 +15,9 @@ fn build_shop() -> v1::Shop {
     v1::Shop { name: "Velo".into(), texts: [("de".into(), own)].into(), ..Default::default() }
 }
 
-fn build_request() -> CaseRow {
+fn build_request() -> CaseRecord {
     let remarks = Some(Sealed { nonce: vec![1], sealed: vec![2] });
-    CaseRow {
+    CaseRecord {
         format: FORMAT,
         kind: "access".into(),
         due_ms: NOW.0 + 1,
@@ -47,7 +47,7 @@ fn has_shop(replica: &UsersReplica) -> bool {
     *read::read_shop(&replica.reader(), None).unwrap().shop == build_shop()
 }
 
-fn list_requests(replica: &UsersReplica) -> Vec<CaseRow> {
+fn list_requests(replica: &UsersReplica) -> Vec<CaseRecord> {
     read::read_cases(&replica.reader(), None).unwrap().into_iter().map(|case| case.row).collect()
 }
 
@@ -117,7 +117,7 @@ fn a_group_stores_them_only_after_its_last_member_of_release_0_4_has_left() {
     replica.group.log_version = LogVersion::PERSONS;
     open_request(&mut replica, "anna");
     replica.record_events("anna", &[build_impression(1, "tent")]);
-    assert_eq!(list_requests(&replica), [CaseRow { remarks: None, ..build_request() }]);
+    assert_eq!(list_requests(&replica), [CaseRecord { remarks: None, ..build_request() }]);
     replica.group.log_version = LogVersion::NEWEST;
     check_user_rows(&mut store_rows(replica, "anna"), "anna");
 }

@@ -22,7 +22,7 @@ fn open_with_regular(name: &str, items: usize, log_version: LogVersion) -> Users
     replica
 }
 
-fn read_long_row(replica: &UsersReplica, name: &str) -> Option<Bytes> {
+fn read_long_record(replica: &UsersReplica, name: &str) -> Option<Bytes> {
     replica
         .reader()
         .get(&UsersRecordKind::LongProfile.user_record_key(&test_user_key(name)))
@@ -39,11 +39,11 @@ fn few_of_a_regular_s_events_rewrite_the_profile_and_each_is_seen_at_once() {
     let mut replica = open_with_regular("anna", 1000, LogVersion::NEWEST);
     let mut rewrites = 0;
     for number in 1000..1200 {
-        let before = read_long_row(&replica, "anna").unwrap();
+        let before = read_long_record(&replica, "anna").unwrap();
         // Every second item is an older one, of which only the id was left.
         let item = if number % 2 == 0 { number } else { number - 1000 };
         replica.record_events("anna", &[build_event(number, item, "view", 1)]);
-        rewrites += usize::from(read_long_row(&replica, "anna").unwrap() != before);
+        rewrites += usize::from(read_long_record(&replica, "anna").unwrap() != before);
 
         let profile = replica.read_user("anna").unwrap().profile;
         assert_eq!(profile.behavior[0].item.as_str(), format!("i{item}"));
@@ -54,7 +54,7 @@ fn few_of_a_regular_s_events_rewrite_the_profile_and_each_is_seen_at_once() {
     assert_eq!(rewrites, 3);
 
     erase(&mut replica, "anna", 1, NOW);
-    assert_eq!((read_long_row(&replica, "anna"), list_counters(&replica)), (None, Vec::new()));
+    assert_eq!((read_long_record(&replica, "anna"), list_counters(&replica)), (None, Vec::new()));
 }
 
 #[test]
@@ -70,7 +70,7 @@ fn an_older_item_expires_in_time_although_another_has_left_the_list() {
     );
     let profile = replica.read_user("anna").unwrap().profile;
     assert_eq!(profile.list_items().collect::<Vec<_>>(), [&older[0]]);
-    assert_eq!(read_long_row(&replica, "anna"), None);
+    assert_eq!(read_long_record(&replica, "anna"), None);
 }
 
 #[test]
@@ -80,7 +80,7 @@ fn a_long_profile_moves_to_another_group() {
     parent.record_events(&name, &[build_event(300, 7, "purchase", 1)]);
     let before = parent.read_user(&name);
     let groups = divide(parent);
-    assert_eq!(read_long_row(&groups[0], &name), None);
+    assert_eq!(read_long_record(&groups[0], &name), None);
     assert_eq!(groups[group_of(&name)].read_user(&name), before);
     assert_eq!(list_counters(&groups[group_of(&name)]).len(), 300);
 }
@@ -117,6 +117,6 @@ proptest! {
             prop_assert_eq!(before, after);
         }
         prop_assert_eq!(replicas[0].read_events("anna"), replicas[1].read_events("anna"));
-        prop_assert!(read_long_row(&replicas[0], "anna").is_none());
+        prop_assert!(read_long_record(&replicas[0], "anna").is_none());
     }
 }

@@ -76,7 +76,7 @@ fn choices_are_kept_and_absent_ones_stay() {
 fn a_choice_that_comes_late_does_not_undo_a_later_one() {
     let mut replica = UsersReplica::new();
     let mut put = |choice, asked_before_ms: i64| {
-        let patch = ConsentPatch { asked_at: NOW.plus_ms(-asked_before_ms), ..consent(choice) };
+        let patch = ConsentPatch { requested_at: NOW.plus_ms(-asked_before_ms), ..consent(choice) };
         let reader = replica.reader();
         let command =
             replica.builder.put_consent(&reader, &test_user_key("alice"), patch, NOW).unwrap();
@@ -278,7 +278,7 @@ fn another_persons_row_does_not_open() {
     let open = |at: &[u8]| {
         replica
             .cipher
-            .open_record::<bailiwick_proto::store::BucketRow>(&data_key, at, &row.value)
+            .open_record::<bailiwick_proto::store::BucketRecord>(&data_key, at, &row.value)
             .is_ok()
     };
     assert!(open(&bucket));

@@ -1,20 +1,20 @@
 //! Tests of the outbox: which command queues a record, and which answer ends it.
 
 use bailiwick_proto::store::{
-    ChangeOrigin, ErasureDelivery, OutboxAnswer, OutboxChange, OutboxOutcome, OutboxRow, Sealed,
+    ChangeOrigin, ErasureDelivery, OutboxAnswer, OutboxChange, OutboxOutcome, OutboxRecord, Sealed,
 };
 
 use super::*;
 
 const RECEIPT: [u8; 32] = [1; 32];
 
-pub(super) fn list_outbox(replica: &UsersReplica) -> Vec<OutboxRow> {
+pub(super) fn list_outbox(replica: &UsersReplica) -> Vec<OutboxRecord> {
     let mut rows = read::read_outbox_page(&replica.reader(), None).unwrap().rows;
     rows.sort_by_key(|row| row.domain.clone());
     rows
 }
 
-fn answer_row(replica: &mut UsersReplica, row: &OutboxRow, outcome: OutboxOutcome) {
+fn answer_row(replica: &mut UsersReplica, row: &OutboxRecord, outcome: OutboxOutcome) {
     let answer = OutboxAnswer {
         key: schema::outbox_row_key(row),
         log_index: row.log_index,
@@ -67,7 +67,7 @@ fn an_erasure_is_late_until_each_of_its_rows_is_answered() {
     let report = read_report(&replica);
     assert!(!report.is_undelivered(NOW) && report.name.is_none());
     assert_eq!(report.slices, [("us".parse().unwrap(), Some(NOW))]);
-    assert_eq!(list_outbox(&replica), [OutboxRow { awaits_files: true, ..slice.clone() }]);
+    assert_eq!(list_outbox(&replica), [OutboxRecord { awaits_files: true, ..slice.clone() }]);
     answer_row(&mut replica, &slice, OutboxOutcome::Done);
     assert_eq!(list_outbox(&replica), []);
 }
@@ -100,18 +100,18 @@ fn the_log_of_an_earlier_release_has_no_outbox() {
 #[test]
 fn an_erasure_deletes_the_waiting_notices_that_name_items() {
     let mut replica = UsersReplica::new();
-    let queued = ["in", "us"].map(|domain| OutboxRow {
+    let queued = ["in", "us"].map(|domain| OutboxRecord {
         row_key: test_user_key("anna").as_bytes().into(),
         domain: Some(domain.into()),
         has_items: domain == "us",
-        ..OutboxRow::default()
+        ..OutboxRecord::default()
     });
     let change = Change::Outbox(OutboxChange { queued: queued.into(), answers: Vec::new() });
     replica.apply(replica.builder.encode_command(change, NOW)).unwrap();
     replica.erase("anna", UserErasure { is_move: true, ..Default::default() }, NOW);
     assert_eq!(list_outbox(&replica).len(), 2, "a move forgets nothing");
     replica.erase("anna", UserErasure::default(), NOW.plus_ms(1));
-    assert_eq!(list_outbox(&replica).iter().map(OutboxRow::domain).collect::<Vec<_>>(), ["in"]);
+    assert_eq!(list_outbox(&replica).iter().map(OutboxRecord::domain).collect::<Vec<_>>(), ["in"]);
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use bailiwick_core::pinned::LocalDomain;
 use bailiwick_core::policy::{AgeAssurance, AgeBand, GlobalPrivacyControl, Service};
-use bailiwick_proto::store::{ChangeOrigin, Expire, ListLabel, MergedRow, TallyChange};
+use bailiwick_proto::store::{ChangeOrigin, Expire, ListLabel, MergedRecord, TallyChange};
 
 use super::retention::{KEEP_ALL, days_ago, expire};
 use super::*;
@@ -43,7 +43,7 @@ impl UsersReplica {
     }
 
     pub(super) fn link(&mut self, guest: &str, account: &str) {
-        let row = MergedRow {
+        let row = MergedRecord {
             account: Some(test_user_key(account).as_bytes().into()),
             ..Default::default()
         };
@@ -60,7 +60,7 @@ impl UsersReplica {
             .unwrap();
     }
 
-    pub(super) fn read_known(&self, subject: &str) -> KnownUser {
+    pub(super) fn read_known(&self, subject: &str) -> UserPrivacyState {
         let known = read::read_known_user(&self.reader(), &self.cipher, &test_user_key(subject));
         known
             .unwrap()
@@ -137,15 +137,18 @@ fn a_departure_outlasts_new_rows_and_the_time_of_tombstones() {
     let limits = Expire { traces_before_ms: days_ago(400).0, ..Expire::default() };
     let rows = read::list_expired_records(&replica.reader(), &limits).unwrap();
     replica.apply(replica.builder.expire(Expire { rows, ..limits }, NOW)).unwrap();
-    assert_eq!(["moved", "erased"].map(|who| replica.read_known(who).is_gone()), [true, false]);
+    assert_eq!(
+        ["moved", "erased"].map(|who| replica.read_known(who).is_moved_or_erased()),
+        [true, false]
+    );
     replica.record_events("moved", &[test_event("b", "13", "block")]);
     assert!(replica.read_known("moved").has_left());
     replica.choose("moved", consent(Consent::Granted));
     replica.record_events("moved", &[test_event("u", "13", "unblock")]);
     expire(&mut replica, &["moved"], ALL_UNUSED);
     assert_eq!(
-        KnownUser { tombstone: None, ..replica.read_known("moved") },
-        KnownUser::default(),
+        UserPrivacyState { tombstone: None, ..replica.read_known("moved") },
+        UserPrivacyState::default(),
         "a user who is back expires as any other"
     );
 }
@@ -213,16 +216,16 @@ fn a_restore_to_an_earlier_time_keeps_only_what_an_import_forbids() {
 fn a_restore_to_an_earlier_time_undoes_a_rename_also_of_release_0_6_and_keeps_a_login() {
     let key = |name| test_user_key(name).as_bytes().to_vec();
     let name = Some(Default::default());
-    let rename = MergedRow {
+    let rename = MergedRecord {
         account: Some(key("new")),
         is_renamed: true,
         replaces_links: true,
         ..Default::default()
     };
     let list =
-        MergedRow { guests: vec![key("former")], renamed_ms: Some(NOW.0), ..Default::default() };
-    let login = MergedRow { guests: vec![key("guest")], name, ..Default::default() };
-    let for_other_id = MergedRow { name: None, ..login.clone() };
+        MergedRecord { guests: vec![key("former")], renamed_ms: Some(NOW.0), ..Default::default() };
+    let login = MergedRecord { guests: vec![key("guest")], name, ..Default::default() };
+    let for_other_id = MergedRecord { name: None, ..login.clone() };
     for (link, origin, is_kept) in [
         (rename.clone(), ChangeOrigin::Import, false),
         (list, ChangeOrigin::Import, false),

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use bailiwick_core::policy::CountFloors;
+use bailiwick_core::policy::PrivacyThresholds;
 use bailiwick_learning::{DomainLists, ItemNumbering, ItemTrends, Purchase};
 use bailiwick_proto::store::Expire;
 
@@ -22,7 +22,7 @@ const TENT: u32 = 1;
 /// A shop whose buyers take gas and a tent. Each is of its own kind.
 struct TentShop {
     replica: UsersReplica,
-    floors: CountFloors,
+    thresholds: PrivacyThresholds,
     is_gas_sensitive: bool,
     histories: Vec<Vec<u32>>,
     /// The histories whose events came an hour later.
@@ -35,7 +35,7 @@ impl TentShop {
     fn new() -> Self {
         Self {
             replica: UsersReplica::new(),
-            floors: CountFloors::default(),
+            thresholds: PrivacyThresholds::default(),
             is_gas_sensitive: false,
             histories: Vec::new(),
             late_histories: Vec::new(),
@@ -100,7 +100,7 @@ impl TentShop {
             &numbering,
             &[read_group(&self.replica)],
             &mut users,
-            self.floors,
+            self.thresholds,
         );
         let histories: Vec<_> = users.iter().map(UserHistory::timed).collect();
         let customers: Vec<_> = users.iter().map(|user| user.purchases.clone()).collect();
@@ -239,7 +239,7 @@ fn an_item_that_turns_sensitive_needs_k_min_people_and_so_do_its_pairs() {
 #[test]
 fn under_a_raised_k_min_no_count_has_fewer_people() {
     let mut shop = TentShop::new();
-    shop.floors.k_min = 22;
+    shop.thresholds.k_min = 22;
     shop.sell(0..21, Counted);
     shop.histories = vec![vec![GAS, TENT]; 21];
     assert_eq!(shop.list_traces(), "");

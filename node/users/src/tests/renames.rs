@@ -1,9 +1,9 @@
 //! A person with two spellings of an id is one person in every count.
 
 use bailiwick_core::pinned::LocalDomain;
-use bailiwick_core::policy::{AgeBand, CountFloors};
+use bailiwick_core::policy::{AgeBand, PrivacyThresholds};
 use bailiwick_learning::ItemNumbering;
-use bailiwick_proto::store::MergedRow;
+use bailiwick_proto::store::MergedRecord;
 
 use super::baskets::read_group;
 use super::training::whole_group;
@@ -22,11 +22,11 @@ fn rename_buyers(count: u32) -> UsersReplica {
     for number in 0..count {
         let former = format!("Anna{number}@x");
         buy(&mut replica, &former);
-        let link = MergedRow {
+        let link = MergedRecord {
             account: Some(test_user_key(&former.to_lowercase()).as_bytes().into()),
             is_renamed: true,
             replaces_links: true,
-            ..MergedRow::default()
+            ..MergedRecord::default()
         };
         let command = replica.builder.record_merge(
             &replica.reader(),
@@ -63,7 +63,7 @@ fn release_item(replica: &UsersReplica, is_sensitive: bool) -> (usize, Option<(u
         &numbering,
         &[read_group(replica)],
         &mut users,
-        CountFloors::default(),
+        PrivacyThresholds::default(),
     );
     let lists = release.build_lists(&[], &[]).unwrap();
     (users.len(), lists.popular.find(0).map(|item| (item.users, item.weight)))

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bailiwick_core::ids::{Jurisdiction, UnixMillis};
 use bailiwick_core::pinned::LocalDomain;
 use bailiwick_core::policy::{
-    AgeAssurance, AgeBand, ApplicableLaw, Consent, GlobalPrivacyControl, PackFile, PackSet,
+    AgeAssurance, AgeBand, ApplicablePolicy, Consent, GlobalPrivacyControl, PackFile, PackSet,
     PackSource, PersonalizationToggle, Service, decide_with,
 };
 use bailiwick_learning::{
@@ -108,14 +108,14 @@ fn read_by(
         ItemNumbering::new((0..20).map(|n| format!("i{n:02}").parse().unwrap()).collect());
     let local_domain = LocalDomain::from_certificate("eu".parse().unwrap());
     let day = NOW.utc_date().unwrap().checked_add(jiff::Span::new().years(2)).unwrap();
-    let law = |home: &Jurisdiction| -> ApplicableLaw { packs.resolve_law(home, home, day) };
+    let law = |home: &Jurisdiction| -> ApplicablePolicy { packs.resolve_policy(home, home, day) };
     let former_packs = self::packs();
     let permits = |person: &crate::TrainingProfile| {
         let home = &person.facts.home;
         if may_train_on(&law(home), person, &local_domain, total_epsilon) {
             TrainingPermission::Granted
         } else if may_train_on(
-            &former_packs.resolve_law(home, home, day),
+            &former_packs.resolve_policy(home, home, day),
             person,
             &local_domain,
             total_epsilon,
@@ -350,7 +350,7 @@ fn a_pack_bounds_what_popularity_tells() {
         let read = |text: &str| PackSource::Read(Arc::new(PackFile::parse(text).unwrap()));
         let (packs, _) = PackSet::compile_lenient(texts.map(read));
         let home = "EU-DE".parse().unwrap();
-        let law = packs.resolve_law(&home, &home, NOW.utc_date().unwrap());
+        let law = packs.resolve_policy(&home, &home, NOW.utc_date().unwrap());
         let asking = facts(AgeBand::Adult).to_request_facts(crate::ChoicesInForce::default());
         CountingPolicy::from_decision(&decide_with(&law, &asking))
     };
@@ -437,9 +437,9 @@ fn one_pack_raises_the_floors_of_its_whole_domain_even_after_it_has_lapsed() {
             packs.resolve_place(&"EU-FR".parse().unwrap(), day).resolution.is_strict(),
             has_lapsed
         );
-        let floors =
+        let thresholds =
             ["eu", "us"].map(|domain| packs.find_floors(&domain.parse().unwrap(), day).k_min);
-        assert_eq!(floors, [100, 20]);
+        assert_eq!(thresholds, [100, 20]);
     }
 }
 

@@ -120,7 +120,7 @@ fn describe_event(kind: &str, title: &str, stored: &str) -> String {
         ("cart", _) => format!("“{title}” is in your cart."),
         ("undo", _) => format!("“{title}” has left your cart."),
         (_, "buffer") => {
-            format!("Your {kind} of “{title}” waits, sealed, until home can store it.")
+            format!("Your {kind} of “{title}” waits, encrypted, until home can store it.")
         }
         ("block", _) => format!("“{title}” is blocked, wherever you are."),
         ("unblock", _) => format!("“{title}” may appear again."),

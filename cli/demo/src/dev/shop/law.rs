@@ -1,7 +1,7 @@
 //! The steps of the law. They retell the node's decision; the shop decides nothing, and only looks up citations.
 
 use bailiwick_core::policy::{
-    ApplicableLaw, ClosedEnum as _, ReasonCode, RequestFacts, Service, Signal, SignalSet,
+    ApplicablePolicy, ClosedEnum as _, ReasonCode, RequestFacts, Service, Signal, SignalSet,
     StepTopic, describe_reason,
 };
 use bailiwick_pages::shop::LawStep;
@@ -44,7 +44,11 @@ fn are_choices_assumed(decision: &v1::Decision) -> bool {
         && has_reason(decision, ReasonCode::PersonalizationOff)
 }
 
-fn explain_places(visit: &ShopVisit<'_>, answer: &EdgeAnswer<'_>, law: &ApplicableLaw) -> LawStep {
+fn explain_places(
+    visit: &ShopVisit<'_>,
+    answer: &EdgeAnswer<'_>,
+    law: &ApplicablePolicy,
+) -> LawStep {
     let packs: Vec<&str> = answer.decision.packs.iter().map(|pack| pack.pack.as_str()).collect();
     let mut places = Vec::new();
     let mut has_lapsed_pack = false;
@@ -103,7 +107,7 @@ fn explain_basis(decision: &v1::Decision) -> LawStep {
 }
 
 /// Returns the citations of the rules that name a basis for the person's age.
-fn cite_age_rules(visit: &ShopVisit<'_>, law: &ApplicableLaw) -> Vec<String> {
+fn cite_age_rules(visit: &ShopVisit<'_>, law: &ApplicablePolicy) -> Vec<String> {
     let facts = RequestFacts {
         age_band: visit.person.age_band,
         ..RequestFacts::anonymous(Service::General)

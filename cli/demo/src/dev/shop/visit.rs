@@ -1,7 +1,7 @@
 //! One person at one place, with the clients that speak for that person.
 
 use bailiwick_cli_client::{ApiClient, ClientError};
-use bailiwick_core::policy::{ApplicableLaw, PackFile, PackSet, are_events_linked_at_home};
+use bailiwick_core::policy::{ApplicablePolicy, PackFile, PackSet, are_events_linked_at_home};
 use bailiwick_proto::v1;
 use http::{HeaderName, HeaderValue};
 use jiff::Timestamp;
@@ -54,7 +54,7 @@ impl<'a> ShopVisit<'a> {
         let is_customer = customer.is_some();
         let aisle = Aisle::read(query, form)?;
         let home_domain =
-            shop.packs.resolve_law(&person.home, &person.home, read_today()).home.domain;
+            shop.packs.resolve_policy(&person.home, &person.home, read_today()).home.domain;
         // A home whose pack has expired has no domain. Any edge then answers under the strictest rules.
         let home_edge =
             shop.find_edge(home_domain.as_ref().map_or("eu", |domain| domain.as_str()))?;
@@ -78,13 +78,13 @@ impl<'a> ShopVisit<'a> {
     }
 
     /// Returns the edge that takes the person's likes: home, unless the law keeps them where they were made.
-    pub(super) fn find_event_edge(&self, law: &ApplicableLaw) -> &'a ShopEdge {
+    pub(super) fn find_event_edge(&self, law: &ApplicablePolicy) -> &'a ShopEdge {
         if are_events_linked_at_home(law) { self.home_edge } else { self.edge }
     }
 
     /// Returns the law of the default packs for the person's requests at an edge.
-    pub(super) fn resolve_default_law(&self, edge: &ShopEdge) -> ApplicableLaw {
-        self.shop.packs.resolve_law(&self.person.home, &edge.location, read_today())
+    pub(super) fn resolve_default_law(&self, edge: &ShopEdge) -> ApplicablePolicy {
+        self.shop.packs.resolve_policy(&self.person.home, &edge.location, read_today())
     }
 
     /// Returns the law behind a decision of an edge.
@@ -92,7 +92,7 @@ impl<'a> ShopVisit<'a> {
         &self,
         edge: &ShopEdge,
         decision: &v1::Decision,
-    ) -> ApplicableLaw {
+    ) -> ApplicablePolicy {
         let default_law = self.resolve_default_law(edge);
         let is_default = |used: &v1::PackRef| {
             default_law
@@ -111,7 +111,7 @@ impl<'a> ShopVisit<'a> {
         &self,
         edge: &ShopEdge,
         decision: &v1::Decision,
-    ) -> Option<ApplicableLaw> {
+    ) -> Option<ApplicablePolicy> {
         let token = self.shop.tokens.mint_operator_token(&edge.location).ok()?;
         let client = edge.client.with_token(&token).ok()?;
         let mut files = Vec::new();
@@ -120,7 +120,7 @@ impl<'a> ShopVisit<'a> {
                 client.get(&format!("/v1/policies/{pack}?version={version}")).await.ok()?;
             files.push(PackFile::parse(&policy.source).ok()?);
         }
-        Some(PackSet::compile(files).ok()?.resolve_law(
+        Some(PackSet::compile(files).ok()?.resolve_policy(
             &self.person.home,
             &edge.location,
             read_today(),

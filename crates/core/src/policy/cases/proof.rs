@@ -11,8 +11,9 @@ use jiff::civil::Date;
 use super::{ExpectedAnswer, FactGrid, PolicyCase};
 use crate::ids::{DomainId, Jurisdiction};
 use crate::policy::{
-    ADULT_AGE, ApplicableLaw, CombinedTerms, DecisionInput, EffectivePolicy, GlobalPrivacyControl,
-    HomeStatus, JurisdictionRules, PackSet, RequestFacts, STRICT_ID, SignalSet, decide_with,
+    ADULT_AGE, ApplicablePolicy, CombinedTerms, DecisionInput, EffectivePolicy,
+    GlobalPrivacyControl, HomeStatus, JurisdictionRules, PackSet, RequestFacts, STRICT_ID,
+    SignalSet, decide_with,
 };
 
 /// A value of the column `as_of`.
@@ -105,7 +106,7 @@ impl CasePattern {
             for ((_, &home), (_, &location)) in
                 pairs.filter(|(home, location)| seen_pairs.insert((*home.0, *location.0)))
             {
-                let law = packs.resolve_law(home, location, date);
+                let law = packs.resolve_policy(home, location, date);
                 if let Some((facts, differences)) =
                     self.check_law(&law, proven.entry(classify_law(&law)).or_default())
                 {
@@ -124,7 +125,7 @@ impl CasePattern {
 
     fn check_law(
         &self,
-        law: &ApplicableLaw,
+        law: &ApplicablePolicy,
         proven: &mut BTreeSet<SituationClass>,
     ) -> Option<(RequestFacts, Vec<String>)> {
         let classify = |facts: &RequestFacts| {
@@ -152,7 +153,7 @@ fn number_law(laws: &mut Vec<JurisdictionRules>, law: JurisdictionRules) -> usiz
     })
 }
 
-fn classify_law(law: &ApplicableLaw) -> LawClass {
+fn classify_law(law: &ApplicablePolicy) -> LawClass {
     let home = &law.home;
     let location = &law.location;
     let flags = [

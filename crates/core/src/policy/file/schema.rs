@@ -6,14 +6,14 @@ pub(super) type FieldTable = &'static [(&'static str, &'static str)];
 /// The path and meaning of each field of a pack, in the order of a formatted file.
 pub const PACK_FIELDS: &[(&str, &str)] = &[
     ("schema", "version of the file format, 2"),
-    ("pack", "the place's code, such as EU-DE"),
+    ("pack", "the jurisdiction's code, such as EU-DE"),
     ("version", "a new version has a higher number"),
     ("title", "name for people"),
     ("inherits", "the parent pack; none for a root"),
     ("domain", "the domain that stores residents' data; only in a root"),
-    ("codes", "other codes of the same place"),
+    ("codes", "other codes of the same jurisdiction"),
     ("effective_from", "first day in force, UTC"),
-    ("review_by", "day of the next review; from day 91 after it the place is STRICT"),
+    ("review_by", "day of the next review; from day 91 after it the jurisdiction is STRICT"),
     ("consent_age", "the age at which a child consents alone"),
     ("consent_age.years", "the age in years"),
     ("consent_age.lowest", "the lowest age that child packs may set"),

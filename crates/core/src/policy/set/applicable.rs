@@ -76,7 +76,7 @@ impl JurisdictionRules {
 /// Resolving it is the expensive half of a decision. A caller may cache it as long as the set and the day stay the
 /// same.
 #[derive(Debug, Clone, PartialEq)]
-pub struct ApplicableLaw {
+pub struct ApplicablePolicy {
     /// The law of the home.
     pub home: JurisdictionRules,
     /// The law of the location.
@@ -91,7 +91,7 @@ pub struct ApplicableLaw {
     pub strictest_law_applied: bool,
 }
 
-impl ApplicableLaw {
+impl ApplicablePolicy {
     /// Returns the law between two jurisdictions that are already resolved.
     pub fn new(home: JurisdictionRules, location: JurisdictionRules) -> Self {
         Self {
@@ -111,13 +111,13 @@ impl ApplicableLaw {
 
 impl PackSet {
     /// Resolves the law that applies. Unknown codes count as STRICT.
-    pub fn resolve_law(
+    pub fn resolve_policy(
         &self,
         home: &Jurisdiction,
         location: &Jurisdiction,
         date: Date,
-    ) -> ApplicableLaw {
-        ApplicableLaw::new(self.resolve_place(home, date), self.resolve_place(location, date))
+    ) -> ApplicablePolicy {
+        ApplicablePolicy::new(self.resolve_place(home, date), self.resolve_place(location, date))
     }
 
     /// Resolves the rules of one jurisdiction.

@@ -14,7 +14,7 @@ mod suspension;
 mod timeline;
 mod warnings;
 
-pub use applicable::{ApplicableLaw, JurisdictionRules};
+pub use applicable::{ApplicablePolicy, JurisdictionRules};
 pub use compare::{PlaceChange, compare_sets, diff_packs, diff_sets};
 pub use compare_rules::FieldChange;
 pub use compile::{PackSet, PackSource};

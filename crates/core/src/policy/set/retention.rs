@@ -4,7 +4,7 @@ use jiff::civil::Date;
 
 use super::PackSet;
 use crate::ids::{DomainId, Jurisdiction};
-use crate::policy::{CountFloors, LimitValues, PackFile, Strictness as _};
+use crate::policy::{LimitValues, PackFile, PrivacyThresholds, Strictness as _};
 
 /// The limits of one place, and the domains that store its people.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -18,20 +18,20 @@ pub struct PlaceRetention {
 impl PackSet {
     /// Returns the strictest floors among the packs whose people a domain stores. The people of a lapsed pack are still
     /// in its counts.
-    pub fn find_floors(&self, domain: &DomainId, day: Date) -> CountFloors {
-        let mut floors = CountFloors::default();
+    pub fn find_floors(&self, domain: &DomainId, day: Date) -> PrivacyThresholds {
+        let mut thresholds = PrivacyThresholds::default();
         for pack in self.packs().map(PackFile::pack) {
-            let law = self.resolve_law(pack, pack, day);
+            let law = self.resolve_policy(pack, pack, day);
             if law.home.domain.as_ref() == Some(domain) {
-                floors = floors.meet(&law.policy.limits.count_floors());
+                thresholds = thresholds.meet(&law.policy.limits.privacy_thresholds());
             }
             if let Some(kept) = self.find_retention(pack, day)
                 && kept.domains.contains(domain)
             {
-                floors = floors.meet(&kept.limits.count_floors());
+                thresholds = thresholds.meet(&kept.limits.privacy_thresholds());
             }
         }
-        floors
+        thresholds
     }
 
     /// Returns the limits of a place on a day, whether or not its review is overdue. `None` without a pack.

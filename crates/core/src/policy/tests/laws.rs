@@ -122,7 +122,7 @@ fn the_meet_is_a_meet() {
     for_each_seed(|_, packs, inputs| {
         let [a, b, child] = ["AA", "BB", "AA-1"]
             .map(|id| id.parse().unwrap())
-            .map(|id| packs.resolve_law(&id, &id, TODAY).policy);
+            .map(|id| packs.resolve_policy(&id, &id, TODAY).policy);
         assert_eq!(a.meet(&b), b.meet(&a));
         assert_eq!(a.meet(&b).meet(&child), a.meet(&b.meet(&child)));
         assert_eq!((&a.meet(&a), &a.meet(&EffectivePolicy::default())), (&*a, &*a));
@@ -136,7 +136,7 @@ fn the_meet_is_a_meet() {
 }
 
 fn check_decision(packs: &PackSet, input: &DecisionInput) {
-    let law = packs.resolve_law(&input.home, &input.location, input.date);
+    let law = packs.resolve_policy(&input.home, &input.location, input.date);
     let facts = input.facts;
     let full = decide(packs, input);
     let is_about_basis = |code: &ReasonCode| {

@@ -24,7 +24,7 @@ fn every_worked_case_comes_out_as_written() {
 #[test]
 fn each_step_names_its_rules() {
     let input = shipped_cases().into_iter().find(|case| case.id == "WE01").unwrap().input;
-    let law = default_packs().resolve_law(&input.home, &input.location, input.date);
+    let law = default_packs().resolve_policy(&input.home, &input.location, input.date);
     let steps = explain_decision(&law, &decide_with(&law, &input.facts));
     let [rule] = &steps[3].rules[..] else { panic!("{steps:?}") };
     let sentence = "For people below 18 or not estimated to be older, on social networks and very large platforms: \

@@ -3,8 +3,8 @@
 use super::LawSentence;
 use super::sentences::{describe_basis, describe_cap};
 use crate::policy::{
-    AgeBand, ApplicableLaw, Decision, JurisdictionRules, PackResolution, ProfileRead, ReasonCode,
-    RuleTerms, SensitiveConsent, Signal, SignalCap, SignalSet,
+    AgeBand, ApplicablePolicy, Decision, JurisdictionRules, PackResolution, ProfileRead,
+    ReasonCode, RuleTerms, SensitiveConsent, Signal, SignalCap, SignalSet,
 };
 
 /// One step of a decision.
@@ -29,7 +29,7 @@ impl DecisionStep {
 }
 
 /// Retells a decision that [`decide_with`](crate::policy::decide_with) made under this law.
-pub fn explain_decision(law: &ApplicableLaw, decision: &Decision) -> [DecisionStep; 8] {
+pub fn explain_decision(law: &ApplicablePolicy, decision: &Decision) -> [DecisionStep; 8] {
     let facts = &decision.facts;
     let terms = &decision.trace.terms;
     let variant = decision.variant;
@@ -171,7 +171,7 @@ fn explain_signals(decision: &Decision) -> DecisionStep {
     DecisionStep::new("Which signals are granted?", findings, rules)
 }
 
-fn describe_read(law: &ApplicableLaw, decision: &Decision) -> Vec<String> {
+fn describe_read(law: &ApplicablePolicy, decision: &Decision) -> Vec<String> {
     let cause = match decision.profile_read {
         ProfileRead::Location => "the location is in the home's reach",
         ProfileRead::Home => "the request goes home, and only the list comes back",

@@ -88,7 +88,7 @@ fn render_values(report: &AuditReport) -> Markup {
     html! {
         (render_panel("Public value", render_table("Public value", &["Measure", "Value", "Bound", "Meaning"], values)))
         (render_panel("Gaps between groups", html! {
-            p.muted { "Age groups and places are compared within one variant. A gap counts only if chance does not explain it." }
+            p.muted { "Age groups and jurisdictions are compared within one variant. A gap counts only if chance does not explain it." }
             @if report.gaps.is_empty() { p { "No two groups are large enough." } }
             @else { (render_table("Gaps", &["Measure", "Variant", "Lowest", "Highest", "Ratio"], gaps)) }
         }))

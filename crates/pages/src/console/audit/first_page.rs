@@ -86,11 +86,11 @@ pub(super) fn render_first_page(report: &AuditReport) -> Markup {
                 @if let Some(unfinished) = report.checks.iter().find(|check| check.name == "guarantees") {
                     p { (render_state(&unfinished.result)) " " (unfinished.detail) }
                 } @else if report.guarantees.is_empty() {
-                    p { "No guarantee applies to this place and period." }
+                    p { "No guarantee applies to this jurisdiction and period." }
                 } @else {
                     p.muted {
                         "Each was checked for this report on every combination of inputs, under all rules of the period. "
-                        "A user is in a place if they live there or ask from there."
+                        "A user is in a jurisdiction if they live there or ask from there."
                     }
                     ul.rows { @for guarantee in &report.guarantees { (render_guarantee(guarantee)) } }
                 }

@@ -71,7 +71,7 @@ fn render_law(report: &AuditReport) -> Markup {
             span.muted { (format_time(&entry.at)) }
         } } }
     };
-    render_panel("The history of the law", content)
+    render_panel("The history of the policies", content)
 }
 
 pub(super) fn render_records(report: &AuditReport) -> Markup {

@@ -66,7 +66,8 @@ impl MapLens {
             home_status: HomeStatus::Reachable,
             ..RequestFacts::anonymous(service)
         };
-        decide_with(&law.packs.resolve_law(place.pack(), place.pack(), law.today), &facts).variant
+        decide_with(&law.packs.resolve_policy(place.pack(), place.pack(), law.today), &facts)
+            .variant
     }
 }
 
@@ -122,7 +123,7 @@ pub(super) fn render_map(law: &LawView, query: &PageQuery, pack_path: &str) -> M
     let places = law.list_places();
     let cells = place_tiles(places.iter().map(|file| file.pack().as_str()));
     let find_strip = |index: usize| index % COLUMNS / STRIP_COLUMNS;
-    let here = law.packs.resolve_law(&law.location, &law.location, law.today);
+    let here = law.packs.resolve_policy(&law.location, &law.location, law.today);
     let own_pack = here.location.resolution.as_pack().map(|file| file.pack().as_str());
     let own_strip = cells.iter().position(|cell| Some(*cell) == own_pack).map_or(0, find_strip);
     let mut shades = BTreeMap::<_, Vec<_>>::new();

@@ -75,7 +75,7 @@ pub(super) fn render_with_ancestors(law: &LawView, file: &PackFile) -> Markup {
 
 /// Renders the times that hold in a place on a day, also those that no pack names.
 fn render_retention(law: &LawView, file: &PackFile, day: jiff::civil::Date) -> Markup {
-    let policy = law.packs.resolve_law(file.pack(), file.pack(), day).policy;
+    let policy = law.packs.resolve_policy(file.pack(), file.pack(), day).policy;
     let times = [
         ("Events are kept at most", LimitKind::EventsDays),
         ("An unused profile is kept at most", LimitKind::ProfileDays),

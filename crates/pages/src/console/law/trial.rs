@@ -116,7 +116,7 @@ fn name_choice<'a>(field: &str, choice: &'a str) -> &'a str {
 }
 
 fn render_answer(law: &LawView, input: &DecisionInput) -> Markup {
-    let applicable = law.packs.resolve_law(&input.home, &input.location, input.date);
+    let applicable = law.packs.resolve_policy(&input.home, &input.location, input.date);
     let decision = decide_with(&applicable, &input.facts);
     html! {
         section.panel.verdict {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use bailiwick_core::ids::{DomainId, NodeId};
 use bailiwick_proto::store::circle_command::Action;
-use bailiwick_proto::store::control_row::Row;
+use bailiwick_proto::store::control_record::Row;
 use bailiwick_proto::store::{
     AdoptModel, CircleCommand, ClaimRun, DomainLearning, LearningRun, ModelManifest, StartLearning,
     StopRun,

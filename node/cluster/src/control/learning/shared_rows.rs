@@ -3,7 +3,7 @@
 
 use bailiwick_proto::store::DomainLearning;
 use bailiwick_proto::store::control_command::Change;
-use bailiwick_proto::store::control_row::Row;
+use bailiwick_proto::store::control_record::Row;
 use bailiwick_raft::store::machine::StateView;
 
 use super::{ChangeResult, is_running, models, privacy, runs};

@@ -16,7 +16,7 @@ use bailiwick_proto::store::{GenerationItems, GenerationManifest};
 use prost::Message as _;
 
 use crate::blobs::{BlobId, BlobStore};
-use crate::catalog::{CatalogView, FORMAT, ItemCatalog, space_to_row};
+use crate::catalog::{CatalogView, FORMAT, ItemCatalog, space_to_record};
 
 /// The number of items looked up under one lock. Writers of the catalog wait no longer than for these.
 const LOOKUP_CHUNK_LEN: usize = 4096;
@@ -83,7 +83,7 @@ pub fn write_generation_file(
         format: FORMAT,
         sha256: sha256.to_vec(),
         length,
-        space: Some(space_to_row(index.space())),
+        space: Some(space_to_record(index.space())),
         rows: u64::try_from(merged.rows).unwrap_or(u64::MAX),
         log_index,
         node: node.to_string(),

@@ -46,9 +46,9 @@ impl TrialQuestion<'_> {
             pins: Vec::new(),
         };
         let candidates = collect_scores(&rules, self.sources, self.filters, catalog);
-        let find_place =
+        let safe_join =
             |index: &ItemIndex| candidates.iter().position(|candidate| candidate.index == *index);
-        let taken: Vec<_> = self.taken.iter().filter_map(find_place).collect();
+        let taken: Vec<_> = self.taken.iter().filter_map(safe_join).collect();
         if !taken.is_empty() {
             let scores: Vec<_> =
                 candidates.iter().map(|own| add_scores(describe(own.index), own)).collect();

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use bailiwick_core::ids::UnixMillis;
-use bailiwick_core::policy::{CountFloors, Signal};
+use bailiwick_core::policy::{PrivacyThresholds, Signal};
 use bailiwick_core::ranking::{
     Blend, BlendTrial, Blends, CandidateFilter, ExcludedItemsFilter, ExpiryFilter, ItemIndex,
     ItemMetadata, Occasion, PartScores,
@@ -45,7 +45,7 @@ pub struct BlendTrainingData<'a> {
     /// The domain's popular items, best first.
     pub popular: PopularItems,
     /// The fewest users of a released count.
-    pub floors: CountFloors,
+    pub thresholds: PrivacyThresholds,
 }
 
 /// Drops the items that nobody had taken yet at a case's moment. They may not have existed.
@@ -130,7 +130,7 @@ impl BlendTrainingData<'_> {
             }
             // Writers wait for a view, so each case has its own.
             let catalog = catalog.view();
-            let evidence = Evidence::from_lists(&catalog, &lists, Some(&trends), self.floors);
+            let evidence = Evidence::from_lists(&catalog, &lists, Some(&trends), self.thresholds);
             past.advance_to(moment);
             let share_of =
                 |index| lists.index_to_number(index).map_or(1.0, |item| past.share_of(item));

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bailiwick_core::ids::UnixMillis;
-use bailiwick_core::policy::{CountFloors, Signal};
+use bailiwick_core::policy::{PrivacyThresholds, Signal};
 use bailiwick_core::ranking::{
     Blend, BlendPart, BlendTrial, Blends, CandidateFilter, ExcludedItemsFilter, ItemIndex,
     Occasion, PartScores,
@@ -43,7 +43,7 @@ pub struct OrderTrainingData {
     /// Whether most histories end with an order of several lines. Their last item then says nothing about a profile.
     pub teaches_profile: bool,
     /// The fewest users of a released count.
-    pub floors: CountFloors,
+    pub thresholds: PrivacyThresholds,
 }
 
 impl OrderTrainingData {
@@ -71,7 +71,7 @@ impl OrderTrainingData {
         for order in &self.orders {
             // Writers wait for a view, so each order has its own.
             let catalog = catalog.view();
-            let evidence = Evidence::from_lists(&catalog, &lists, None, self.floors);
+            let evidence = Evidence::from_lists(&catalog, &lists, None, self.thresholds);
             let indices: Vec<_> =
                 order.items.iter().filter_map(|item| lists.number_to_index(*item)).collect();
             match occasion {

@@ -2,7 +2,7 @@
 
 use bailiwick_core::time::DAY_MS;
 use bailiwick_learning::{PopularItem, PopularList};
-use bailiwick_proto::store::NamedRowRow;
+use bailiwick_proto::store::NamedRowRecord;
 use bailiwick_proto::store::catalog_command::Change;
 use serde_json::{Value, json};
 
@@ -40,7 +40,7 @@ impl Viewer {
 
     pub(super) fn define_row(&mut self, definition: Value) {
         let definition = Some(from_json(definition));
-        let row = NamedRowRow { format: FORMAT, definition, changed_index: None };
+        let row = NamedRowRecord { format: FORMAT, definition, changed_index: None };
         assert_eq!(self.replica.apply(Change::PutNamedRow(row)).changed, 1);
     }
 

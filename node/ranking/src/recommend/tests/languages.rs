@@ -1,7 +1,7 @@
 //! Tests of the languages that a result follows without `context.language`.
 
 use bailiwick_learning::{CountryLanguages, LanguageReaders};
-use bailiwick_proto::store::NamedRowRow;
+use bailiwick_proto::store::NamedRowRecord;
 use bailiwick_proto::store::catalog_command::Change;
 use serde_json::{Value, json};
 
@@ -24,7 +24,7 @@ impl BookShop {
         }));
         let definition = json!({"name": "anywhere", "kind": "for_you", "infer_language": false});
         let definition = Some(from_json(definition));
-        let row = NamedRowRow { format: FORMAT, definition, changed_index: None };
+        let row = NamedRowRecord { format: FORMAT, definition, changed_index: None };
         assert_eq!(replica.apply(Change::PutNamedRow(row)).changed, 1);
 
         let mut served = lists_of(&[]);

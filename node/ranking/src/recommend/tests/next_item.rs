@@ -3,7 +3,7 @@
 use bailiwick_ann::{Metric, VectorSpace};
 use bailiwick_core::ranking::BlendPart;
 use bailiwick_learning::{ItemTrend, ItemTrends};
-use bailiwick_proto::store::NamedRowRow;
+use bailiwick_proto::store::NamedRowRecord;
 use bailiwick_proto::store::catalog_command::Change;
 
 use super::*;
@@ -118,7 +118,7 @@ fn uploaded_vectors_lead_similar_across_the_shop_s_sections_only_if_the_row_says
 
     let definition = serde_json::json!({"name": "similar", "kind": "similar", "vector_share": 1});
     let definition = Some(from_json(definition));
-    replica.apply(Change::PutNamedRow(NamedRowRow {
+    replica.apply(Change::PutNamedRow(NamedRowRecord {
         format: FORMAT,
         definition,
         changed_index: None,

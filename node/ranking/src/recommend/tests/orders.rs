@@ -145,7 +145,7 @@ fn held_back_orders_overrule_the_prior() {
         lists,
         orders: (0..100).map(to_order).collect(),
         teaches_profile: false,
-        floors: CountFloors::default(),
+        thresholds: PrivacyThresholds::default(),
     };
     let blend = lesson.improve_blends(Blends::default(), &shop).get(Occasion::Together);
     assert!(blend.weight(BlendPart::RecentTexts) > blend.weight(BlendPart::Orders), "{blend:?}");
@@ -164,8 +164,12 @@ fn a_grocer_learns_that_best_sellers_beat_the_kinds_of_a_rare_item() {
         history: Vec::new(),
     };
     let orders = (600..900).map(to_order).collect();
-    let lesson =
-        OrderTrainingData { lists, orders, teaches_profile: false, floors: CountFloors::default() };
+    let lesson = OrderTrainingData {
+        lists,
+        orders,
+        teaches_profile: false,
+        thresholds: PrivacyThresholds::default(),
+    };
     let blend = lesson.improve_blends(Blends::default(), &shop).get(Occasion::Together);
     assert!(blend.weight(BlendPart::Sales) > 3.0 * blend.weight(BlendPart::Kinds), "{blend:?}");
 }
@@ -187,7 +191,7 @@ fn test_quality(items: &[u32], count: usize, k_min: u32) -> Vec<String> {
         orders: (0..count).map(to_order).collect(),
         decision: decided(agreeing()),
         location: "US".parse().unwrap(),
-        floors: CountFloors { k_min, ..CountFloors::default() },
+        thresholds: PrivacyThresholds { k_min, ..PrivacyThresholds::default() },
     };
     let rows = test.count_hits(&roastery()).unwrap();
     rows.iter().map(|row| format!("{} {}:{}", row.row, row.hits, row.best_seller_hits)).collect()
@@ -219,8 +223,10 @@ fn a_request_under_a_higher_k_min_reads_only_pairs_of_as_many_people() {
     let shop = roastery();
     let catalog = shop.view();
     for (k_min, expected) in [(20, [true, true]), (100, [true, false]), (101, [false, false])] {
-        let evidence =
-            Evidence::from_served(&catalog, CountFloors { k_min, ..CountFloors::default() });
+        let evidence = Evidence::from_served(
+            &catalog,
+            PrivacyThresholds { k_min, ..PrivacyThresholds::default() },
+        );
         assert_eq!([evidence.has_lists(BEANS), evidence.sales().is_some()], expected);
     }
 }

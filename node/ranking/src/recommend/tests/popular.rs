@@ -9,7 +9,7 @@ use crate::recommend::{PopularItems, build_notices};
 const ARTICLES: u32 = 1050;
 
 /// Asks two sites in one catalog. Each article has more viewers than the last three of 40 jobs, which have 22 to 24.
-fn ask_sites(asked: Value, floors: CountFloors) -> (Vec<u32>, Vec<String>) {
+fn ask_sites(asked: Value, thresholds: PrivacyThresholds) -> (Vec<u32>, Vec<String>) {
     let describe = |number: u32| {
         let site = if number < ARTICLES { "news" } else { "jobs" };
         v1::Item { category: vec![site.to_owned()], ..item(number) }
@@ -37,8 +37,8 @@ fn ask_sites(asked: Value, floors: CountFloors) -> (Vec<u32>, Vec<String>) {
     let history = UserHistory::default();
     let counted = (0..1000).map(|item| (name(item), 9000.0)).collect();
     let request = RecommendationInput {
-        popular: &PopularItems::new(Some(counted), floors),
-        floors,
+        popular: &PopularItems::new(Some(counted), thresholds),
+        thresholds,
         ..request(&decision, &query, &location, &history, &[], 0)
     };
     let ranking = recommend_items(&request, &catalog);
@@ -54,7 +54,7 @@ fn a_small_site_beside_a_large_one_has_its_own_best_sellers() {
         json!({"filter": {"category": ["jobs"]}, "limit": 3}),
         json!({"context": {"category": "jobs"}, "limit": 3}),
     ] {
-        let answer = ask_sites(asked.clone(), CountFloors::default());
+        let answer = ask_sites(asked.clone(), PrivacyThresholds::default());
         assert_eq!(answer, (vec![1089, 1088, 1087], vec![]), "{asked}");
     }
 }
@@ -62,9 +62,9 @@ fn a_small_site_beside_a_large_one_has_its_own_best_sellers() {
 #[test]
 fn a_visitor_s_higher_floor_holds_for_the_small_site_too_and_the_notice_says_why() {
     let asked = json!({"row": "popular", "filter": {"category": ["jobs"]}, "fill": false});
-    let floors = |k_min| CountFloors { k_min, ..CountFloors::default() };
-    assert_eq!(ask_sites(asked.clone(), floors(24)).0, [1089]);
-    let (items, notices) = ask_sites(asked, floors(25));
+    let thresholds = |k_min| PrivacyThresholds { k_min, ..PrivacyThresholds::default() };
+    assert_eq!(ask_sites(asked.clone(), thresholds(24)).0, [1089]);
+    let (items, notices) = ask_sites(asked, thresholds(25));
     assert!(items.is_empty() && notices[0].contains("25 users or more are all filtered out"));
 }
 
@@ -80,7 +80,7 @@ fn rank_three_items(lists: DomainLists) -> Vec<String> {
     let history = UserHistory::default();
     let counted = (0..3).map(name).zip([30.0, 25.0, 20.0]).collect();
     let request = RecommendationInput {
-        popular: &PopularItems::new(Some(counted), CountFloors::default()),
+        popular: &PopularItems::new(Some(counted), PrivacyThresholds::default()),
         ..request(&decision, &query, &location, &history, &[], 0)
     };
     let ids = list_ids(&catalog, &recommend_items(&request, &catalog));

@@ -1,7 +1,7 @@
 //! To a visitor, a catalog with private attributes equals one that never had them.
 
 use bailiwick_proto::store::catalog_command::Change;
-use bailiwick_proto::store::{NamedRowRow, PrivateAttributesRow};
+use bailiwick_proto::store::{NamedRowRecord, PrivateAttributesRecord};
 use bailiwick_proto::validate::AttributeAccess::{self, Full, Public};
 use serde_json::{Value, json};
 
@@ -30,7 +30,7 @@ fn stock_shop(has_secrets: bool) -> CatalogReplica {
 }
 
 fn set_private(shop: &mut CatalogReplica, names: &[&str]) {
-    let row = PrivateAttributesRow { format: FORMAT, names: from_json(json!(names)) };
+    let row = PrivateAttributesRecord { format: FORMAT, names: from_json(json!(names)) };
     assert_eq!(shop.apply(Change::PutPrivateAttributes(row)).changed, 1);
 }
 
@@ -88,7 +88,7 @@ fn a_named_row_filters_by_a_private_attribute_and_names_it_only_to_staff() {
     set_private(&mut shop, &PRIVATE_NAMES);
     let filter = json!({"attributes": {"margin": {"min": 5}}});
     let definition = Some(from_json(json!({"name": "deals", "kind": "new", "filter": filter})));
-    shop.apply(Change::PutNamedRow(NamedRowRow {
+    shop.apply(Change::PutNamedRow(NamedRowRecord {
         format: FORMAT,
         definition,
         changed_index: None,

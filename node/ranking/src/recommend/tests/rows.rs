@@ -1,6 +1,6 @@
 //! Tests of what a request and an operator can ask of a row.
 
-use bailiwick_proto::store::NamedRowRow;
+use bailiwick_proto::store::NamedRowRecord;
 use bailiwick_proto::store::catalog_command::Change;
 use serde_json::{Value, json};
 
@@ -21,7 +21,7 @@ fn cafe(mut definition: Value) -> CatalogReplica {
     ];
     replica.put_items(dishes.map(from_json).into_iter().chain((0..30).map(item)));
     definition.as_object_mut().unwrap().entry("name").or_insert("menu".into());
-    let row = NamedRowRow {
+    let row = NamedRowRecord {
         format: FORMAT,
         definition: Some(from_json(definition)),
         changed_index: None,
@@ -262,7 +262,7 @@ fn abroad_neither_a_narrow_filter_nor_fatigue_tells_the_history() {
         json!({"row": "menu", "filter": filter, "hide": ["view"]}),
     ] {
         let query = validate::validate_recommend_request(from_json(asked)).unwrap();
-        let list_scores = |disclosure, history| {
+        let scores_for = |disclosure, history| {
             let request = RecommendationInput {
                 disclosure,
                 ..request(&decision, &query, &location, history, &[], 0)
@@ -271,9 +271,9 @@ fn abroad_neither_a_narrow_filter_nor_fatigue_tells_the_history() {
             ranking.items.iter().map(|item| (item.index, item.score)).collect::<Vec<_>>()
         };
         let blank = UserHistory { blocked: history.blocked.clone(), ..UserHistory::default() };
-        let of_nobody = list_scores(HistoryDisclosure::Hidden, &blank);
-        assert_eq!(list_scores(HistoryDisclosure::Hidden, &history), of_nobody);
-        assert_ne!(list_scores(HistoryDisclosure::Named, &history), of_nobody);
+        let of_nobody = scores_for(HistoryDisclosure::Hidden, &blank);
+        assert_eq!(scores_for(HistoryDisclosure::Hidden, &history), of_nobody);
+        assert_ne!(scores_for(HistoryDisclosure::Named, &history), of_nobody);
     }
 }
 

@@ -1,6 +1,6 @@
 //! Tests of series, of the row `continue`, and of `distinct`.
 
-use bailiwick_proto::store::PrivateAttributesRow;
+use bailiwick_proto::store::PrivateAttributesRecord;
 use bailiwick_proto::store::catalog_command::Change;
 use serde_json::{Value, json};
 
@@ -171,7 +171,7 @@ fn for_a_browser_a_private_attribute_is_an_unknown_one() {
     let names = vec!["label".into()];
     viewer
         .replica
-        .apply(Change::PutPrivateAttributes(PrivateAttributesRow { format: FORMAT, names }));
+        .apply(Change::PutPrivateAttributes(PrivateAttributesRecord { format: FORMAT, names }));
     viewer.with_request(&json!({"distinct": "label"}), |request, catalog| {
         let page = recommend_items(&request, catalog);
         assert_eq!(list_ids(catalog, &page), viewer.ask(json!({})));

@@ -27,7 +27,7 @@ const USER_BYTES: usize = 2048;
 const ITEM_BYTES: usize = 192;
 
 /// A user's record, and the history that the last ranking read.
-pub(crate) struct OpenUser {
+pub(crate) struct CachedUser {
     pub(crate) key: UserKey,
     pub(crate) record: Pinned<UserRecord>,
     /// The history by the granted signals and the blocks from home.
@@ -39,7 +39,7 @@ pub(crate) struct OpenUser {
     stored_bytes: usize,
 }
 
-impl OpenUser {
+impl CachedUser {
     fn count_bytes(&self) -> usize {
         let of_history = |history: Arc<CachedHistory>| {
             let blocked = history.blocked.iter().map(ItemId::as_str);
@@ -64,7 +64,7 @@ fn count_stored_bytes(UserRecord { profile, interests, blocked_items, .. }: &Use
 
 struct CacheState {
     /// Each user with their bytes.
-    users: LruCache<UserKey, (Arc<OpenUser>, usize)>,
+    users: LruCache<UserKey, (Arc<CachedUser>, usize)>,
     bytes: usize,
     /// The changes so far, by the first byte of a user's key. A user who may have changed during a read is not kept.
     change_counts: [u64; 256],
@@ -80,7 +80,7 @@ impl CacheState {
         self.bytes -= self.users.pop(key).map_or(0, |(_, bytes)| bytes);
     }
 
-    fn put_user(&mut self, user: &Arc<OpenUser>, bytes: usize, bytes_max: usize) {
+    fn put_user(&mut self, user: &Arc<CachedUser>, bytes: usize, bytes_max: usize) {
         self.remove_user(&user.key);
         self.users.put(user.key, (Arc::clone(user), bytes));
         self.bytes += bytes;
@@ -93,37 +93,37 @@ impl CacheState {
 }
 
 /// The open users of a node. If they take too many bytes, the one who asked longest ago goes.
-pub(crate) struct OpenUsers {
+pub(crate) struct CachedUsers {
     state: Mutex<CacheState>,
     bytes_max: usize,
 }
 
-impl Default for OpenUsers {
+impl Default for CachedUsers {
     fn default() -> Self {
         let state = CacheState { users: LruCache::unbounded(), bytes: 0, change_counts: [0; _] };
         Self { state: Mutex::new(state), bytes_max: OPEN_BYTES_MAX }
     }
 }
 
-impl std::fmt::Debug for OpenUsers {
+impl std::fmt::Debug for CachedUsers {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("OpenUsers")
     }
 }
 
-impl OpenUsers {
+impl CachedUsers {
     /// Returns a user as the shard has them now.
     pub(crate) fn open_user(
         &self,
         shard: &UserShard,
         key: &UserKey,
         local: &LocalDomain,
-    ) -> Result<Arc<OpenUser>, Failure> {
+    ) -> Result<Arc<CachedUser>, Failure> {
         self.find_or_read(key, local, || shard.group.replica().is_some(), || shard.read_user(key))
     }
 
     /// Returns a user who is open already.
-    pub(crate) fn find_user(&self, shard: &UserShard, key: &UserKey) -> Option<Arc<OpenUser>> {
+    pub(crate) fn find_user(&self, shard: &UserShard, key: &UserKey) -> Option<Arc<CachedUser>> {
         let user = self.state.lock().users.peek(key).map(|(user, _)| Arc::clone(user));
         user.filter(|_| shard.group.replica().is_some())
     }
@@ -134,7 +134,7 @@ impl OpenUsers {
         local: &LocalDomain,
         has_replica: impl Fn() -> bool,
         read: impl FnOnce() -> Result<Pinned<UserRecord>, Failure>,
-    ) -> Result<Arc<OpenUser>, Failure> {
+    ) -> Result<Arc<CachedUser>, Failure> {
         let had_replica = has_replica();
         let changes_before = {
             let mut state = self.state.lock();
@@ -147,7 +147,7 @@ impl OpenUsers {
         let can_keep = had_replica && has_replica();
         let stored_bytes = record.get_local(local).map_or(USER_BYTES, count_stored_bytes);
         let history = CachedValue::default();
-        let user = Arc::new(OpenUser {
+        let user = Arc::new(CachedUser {
             key: *key,
             record,
             history,
@@ -163,7 +163,7 @@ impl OpenUsers {
     }
 
     /// Counts the bytes that a request has added to a user.
-    pub(crate) fn recount_bytes(&self, user: &Arc<OpenUser>) {
+    pub(crate) fn recount_bytes(&self, user: &Arc<CachedUser>) {
         let bytes = user.count_bytes();
         let mut state = self.state.lock();
         let kept = state.users.peek(&user.key);
@@ -178,7 +178,7 @@ impl OpenUsers {
     }
 }
 
-impl UserCache for OpenUsers {
+impl UserCache for CachedUsers {
     fn forget_user(&self, user: &UserKey) {
         let mut state = self.state.lock();
         *state.change_count_of(user) += 1;
@@ -205,7 +205,7 @@ mod tests {
 
     /// Opens a user, and returns whether that read their records.
     fn reads_rows(
-        cache: &OpenUsers,
+        cache: &CachedUsers,
         number: u8,
         has_replica: bool,
         meanwhile: impl FnOnce(),
@@ -223,7 +223,7 @@ mod tests {
 
     #[test]
     fn a_user_is_read_again_after_a_change_even_if_it_came_during_the_read() {
-        let cache = OpenUsers::default();
+        let cache = CachedUsers::default();
         assert!(reads_rows(&cache, 1, true, || cache.forget_user(&key(1))));
         assert!(reads_rows(&cache, 1, true, || cache.forget_all()));
         assert!(reads_rows(&cache, 1, true, || cache.forget_user(&key(2))));
@@ -235,7 +235,7 @@ mod tests {
 
     #[test]
     fn a_node_without_the_group_neither_keeps_a_user_nor_uses_a_kept_one() {
-        let cache = OpenUsers::default();
+        let cache = CachedUsers::default();
         assert!(reads_rows(&cache, 1, false, || ()));
         assert_eq!(cache.count_bytes(), 0);
         let reads =
@@ -245,7 +245,7 @@ mod tests {
 
     #[test]
     fn beyond_the_bound_the_user_who_asked_longest_ago_goes() {
-        let cache = OpenUsers { bytes_max: 2 * USER_BYTES, ..OpenUsers::default() };
+        let cache = CachedUsers { bytes_max: 2 * USER_BYTES, ..CachedUsers::default() };
         let reads = [1, 2, 1, 3, 1, 2].map(|number| reads_rows(&cache, number, true, || ()));
         assert_eq!(reads, [true, true, false, true, false, true]);
         assert_eq!(cache.count_bytes(), 2 * USER_BYTES);

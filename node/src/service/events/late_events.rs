@@ -13,21 +13,21 @@ use bailiwick_node_users::crypto::UserKey;
 use bailiwick_node_users::event_buffer::BufferedBatch;
 use bailiwick_node_users::read::read_forwarding;
 use bailiwick_node_users::{
-    ChoicesInForce, CommandOutcome, CountingPolicy, Datum, DatumFate, DatumSource, EventKind,
-    KnownUser, StoredRequestFacts, UserClaim, UserEvent,
+    ChoicesInForce, CommandOutcome, CountingPolicy, DataDisposition, DataOrigin, DataSource,
+    EventKind, StoredRequestFacts, UserClaim, UserEvent, UserPrivacyState,
 };
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::home_notice::Content;
 use bailiwick_proto::peer::{Handover, HomeNotice, HomeNoticeAnswer, LateEvents};
-use bailiwick_proto::store::outbox_row::Message;
+use bailiwick_proto::store::outbox_record::Message;
 use bailiwick_proto::store::{
-    BufferedBody, ChangeOrigin, ForwardingAddress, OutboxOutcome, OutboxRow, Sealed, UserRole,
+    BufferedBody, ChangeOrigin, ForwardingAddress, OutboxOutcome, OutboxRecord, Sealed, UserRole,
 };
 use futures::FutureExt as _;
 use prost::Message as _;
 use tokio::time::timeout;
 
-use super::from_abroad::error_to_failure;
+use super::cross_domain::error_to_failure;
 use super::orders::{OrderLines, hash_lines};
 use super::retractions::list_retractions;
 use super::store::{StoredEvents, add_outcome};
@@ -53,7 +53,7 @@ impl PendingEvents {
     /// Returns the same events as a history with true times. Only a wished erasure or a reset drops those.
     fn into_transfer(self) -> Self {
         let shard = self.shard.with_origin(ChangeOrigin::Transfer);
-        Self { shard, asked_at: UnixMillis(0), ..self }
+        Self { shard, requested_at: UnixMillis(0), ..self }
     }
 }
 
@@ -64,7 +64,7 @@ fn list_ids<'a>(events: impl IntoIterator<Item = &'a UserEvent>) -> Vec<String> 
 impl EventService {
     /// Stores the events of an app or an import, except those that belong to the user's account or new home by now. An
     /// import reads and marks the `lines` of all its users' orders at once.
-    pub(super) async fn store_or_follow(
+    pub(super) async fn store_or_redirect(
         &self,
         pending: &PendingEvents,
         decision: &Decision,
@@ -104,7 +104,9 @@ impl EventService {
     fn has_late_event(&self, pending: &PendingEvents) -> Result<bool, Failure> {
         self.users.inspect_known(&pending.user(), |known| {
             let mut events = pending.events.iter();
-            events.any(|event| known.judge(pending.to_datum(event.at)).fate == DatumFate::Late)
+            events.any(|event| {
+                known.check_access(pending.to_origin(event.at)).disposition == DataDisposition::Late
+            })
         })
     }
 
@@ -124,8 +126,8 @@ impl EventService {
         let mut earlier = (pending.sender == EventSender::Import).then(|| decision.clone());
         for event in &pending.events {
             let event = UserEvent { order_line: hashes.get(&event.id).copied(), ..event.clone() };
-            let verdict = record.known.judge(pending.to_datum(event.at));
-            if verdict.fate != DatumFate::Late {
+            let verdict = record.known.check_access(pending.to_origin(event.at));
+            if verdict.disposition != DataDisposition::Late {
                 timely.push(event);
                 continue;
             }
@@ -133,9 +135,9 @@ impl EventService {
                 Some(decision) => decision,
                 None => earlier.insert(self.decide_again(pending, verdict.choices)?),
             };
-            let is_linked = self.place_by_age(then, &event, pending.linked_from)
+            let is_linked = self.place_by_age(then, &event, pending.link_cutoff)
                 == EventPlacement::Linked(self.context.domain().clone());
-            if event.meant_kind().is_instruction() || is_linked {
+            if event.target_kind().is_instruction() || is_linked {
                 following.push(event);
             } else {
                 unlinked.push(event);
@@ -164,9 +166,9 @@ impl EventService {
         pending: &PendingEvents,
         choices: ChoicesInForce,
     ) -> Result<Decision, Failure> {
-        let law = self.context.require_law(&pending.facts.home, &pending.facts.location)?;
+        let policy = self.context.require_policy(&pending.facts.home, &pending.facts.location)?;
         let facts = self.add_stored_facts(pending, pending.facts.to_request_facts(choices))?;
-        Ok(decide_with(&law, &facts))
+        Ok(decide_with(&policy, &facts))
     }
 
     fn is_linked_here(&self, decision: &Decision, event: &UserEvent) -> bool {
@@ -178,21 +180,21 @@ impl EventService {
         &self,
         pending: &PendingEvents,
         hops: u32,
-    ) -> Result<Vec<OutboxRow>, Failure> {
+    ) -> Result<Vec<OutboxRecord>, Failure> {
         let mut rows = Vec::new();
         for part in pending.events.chunks(EVENTS_PER_NOTICE) {
             let batch = pending.with_events(part.into()).into_batch(self.context.now());
             let body = BufferedBody { name: None, hops, ..batch.to_body() };
             let sealed = self.users.seal_for_domain(LATE_EVENTS_PURPOSE, &body)?;
-            rows.push(OutboxRow {
+            rows.push(OutboxRecord {
                 row_key: pending.key.as_bytes().into(),
                 has_items: true,
                 message: Some(Message::LateEvents(sealed)),
-                ..OutboxRow::default()
+                ..OutboxRecord::default()
             });
         }
         let log_index = self.users.queue_rows(&pending.shard, rows.clone()).await?;
-        Ok(rows.into_iter().map(|row| OutboxRow { log_index, ..row }).collect())
+        Ok(rows.into_iter().map(|row| OutboxRecord { log_index, ..row }).collect())
     }
 
     /// Queues events, and makes the first attempt within this domain. Without it, all count as accepted.
@@ -278,14 +280,15 @@ impl EventService {
             return self.keep_unlinked(pending, &Handover::default(), false).await;
         }
         let facts = &pending.facts;
-        let law = self.context.require_law(&facts.home, &facts.location)?;
-        let is_in_reach = law.home.reach.contains(&domain) && law.location.reach.contains(&domain);
+        let policy = self.context.require_policy(&facts.home, &facts.location)?;
+        let is_in_reach =
+            policy.home.reach.contains(&domain) && policy.location.reach.contains(&domain);
         let mut traveling = Vec::new();
         let mut staying = Vec::new();
         for event in &pending.events {
             // An order's number means another order there.
             let bare = UserEvent { order: None, ..event.clone() };
-            if is_in_reach || matches!(event.meant_kind(), EventKind::Block | EventKind::Unblock) {
+            if is_in_reach || matches!(event.target_kind(), EventKind::Block | EventKind::Unblock) {
                 traveling.push(bare);
                 continue;
             }
@@ -319,17 +322,18 @@ impl EventService {
         is_counted: bool,
     ) -> Result<(), Failure> {
         let known = self.users.read_known(&pending.user())?;
-        let known = known.merge(UserClaim::OtherHome(&KnownUser::from_handover(receiver)?))?;
+        let known =
+            known.merge(UserClaim::OtherHome(&UserPrivacyState::from_handover(receiver)?))?;
         let mut staying = pending.clone();
         if let Some(child) = &receiver.child {
             staying.facts = pending.facts.with_child_age(child)?;
         }
-        staying
-            .events
-            .retain(|it| known.judge(pending.to_datum(it.at)).fate != DatumFate::Forgotten);
+        staying.events.retain(|it| {
+            known.check_access(pending.to_origin(it.at)).disposition != DataDisposition::Forgotten
+        });
         let Some(first) = staying.events.first() else { return Ok(()) };
         let decision =
-            self.decide_again(&staying, known.judge(pending.to_datum(first.at)).choices)?;
+            self.decide_again(&staying, known.check_access(pending.to_origin(first.at)).choices)?;
         let mut staying = staying.into_transfer();
         let stored = if is_counted {
             staying.events.retain(|event| self.is_linked_here(&decision, event));
@@ -364,10 +368,13 @@ impl EventService {
             self.take_late_events(&user, &pending, home.ok_or_else(unreadable)?, hops).await?;
         // An erasure must reach what stays with the sender.
         let known = self.users.read_known(&user)?;
-        let staying =
-            late.staying_ms.map(|ms| Datum { at: UnixMillis(ms), source: DatumSource::Transfer });
+        let staying = late
+            .staying_ms
+            .map(|ms| DataOrigin { at: UnixMillis(ms), source: DataSource::Transfer });
         if !answer.unlinked.is_empty()
-            || staying.is_some_and(|datum| known.judge(datum).fate != DatumFate::Forgotten)
+            || staying.is_some_and(|datum| {
+                known.check_access(datum).disposition != DataDisposition::Forgotten
+            })
         {
             self.users.record_slice(&user, from.domain(), None).await?;
         }
@@ -384,7 +391,7 @@ impl EventService {
     ) -> Result<LateDelivery, Failure> {
         let stored = self.users.read_known(receiver)?;
         let stated = StoredRequestFacts { location: home.clone(), home, ..sent.facts.clone() };
-        let known = stored.merge(UserClaim::Hint(&stated))?;
+        let known = stored.merge(UserClaim::RestrictOnly(&stated))?;
         let facts = known.facts().unwrap_or(&stated);
         let mut pending = PendingEvents {
             key: receiver.key,
@@ -393,7 +400,7 @@ impl EventService {
             encrypted_user_id: None,
             facts: StoredRequestFacts { location: facts.home.clone(), ..facts.clone() },
             may_be_guest: false,
-            issued_by: None,
+            issued_at_max: None,
             ..sent.clone()
         };
         let mut delivery = LateDelivery::default();
@@ -402,9 +409,12 @@ impl EventService {
             Some(Handover { child, ..known.to_handover(known.has_records()) });
         let mut onward = Vec::new();
         for event in sent.events.iter().cloned() {
-            match known.judge(Datum { at: event.at, source: DatumSource::Transfer }).fate {
-                DatumFate::Forgotten => delivery.outcome.erased += 1,
-                DatumFate::Late if receiver.has_owner() => onward.push(event),
+            match known
+                .check_access(DataOrigin { at: event.at, source: DataSource::Transfer })
+                .disposition
+            {
+                DataDisposition::Forgotten => delivery.outcome.erased += 1,
+                DataDisposition::Late if receiver.has_owner() => onward.push(event),
                 _ => pending.events.push(event),
             }
         }
@@ -416,14 +426,15 @@ impl EventService {
             return Ok(delivery);
         }
         let home = &pending.facts.home;
-        let request_facts =
-            pending.facts.to_request_facts(known.judge(Datum::from_request(None)).choices);
-        let decision = decide_with(&*self.context.require_law(home, home)?, &request_facts);
+        let request_facts = pending
+            .facts
+            .to_request_facts(known.check_access(DataOrigin::from_request(None)).choices);
+        let decision = decide_with(&*self.context.require_policy(home, home)?, &request_facts);
         let logged =
             DecisionSubject { operation: "events", user: Some(receiver), home, location: home };
         self.users.log_user_decision(logged, &request_facts, &decision)?;
         delivery.answer.unlinked = list_ids(pending.events.iter().filter(|event| {
-            !event.meant_kind().is_instruction() && !self.is_linked_here(&decision, event)
+            !event.target_kind().is_instruction() && !self.is_linked_here(&decision, event)
         }));
         // A restore to an earlier time undoes an import, but keeps a transfer.
         let pending = if pending.sender == EventSender::Import {

@@ -7,7 +7,7 @@ use bailiwick_core::policy::Decision;
 use bailiwick_node_users::{CommandOutcome, CommandRefusal, CountingPolicy, EventKind, UserEvent};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::Instruction;
-use bailiwick_proto::store::{ChangeOrigin, EventRow};
+use bailiwick_proto::store::{ChangeOrigin, EventRecord};
 use bailiwick_raft::types::LogVersion;
 
 use super::store::add_outcome;
@@ -74,10 +74,10 @@ impl EventService {
             sender: EventSender::Browser,
             may_be_guest: caller.is_guest(),
             facts: caller.facts_at_home(self.context.anonymous_service),
-            asked_at: caller.asked_at,
-            issued_by: caller.issued_by(),
+            requested_at: caller.requested_at,
+            issued_at_max: caller.issued_at_max(),
             is_buffered: false,
-            linked_from: None,
+            link_cutoff: None,
             timeout: self.context.time_limits.write_timeout,
         }
     }
@@ -89,12 +89,12 @@ fn instruction_to_event(
 ) -> Result<UserEvent, CommandRefusal> {
     let Instruction { id, item, is_unblock, at_ms, .. } = instruction.clone();
     let kind = if is_unblock { EventKind::Unblock } else { EventKind::Block };
-    UserEvent::from_record(&EventRow {
+    UserEvent::from_record(&EventRecord {
         id,
         item,
         kind: kind.as_str().into(),
         at_ms: at_ms.unwrap_or(now.0),
-        ..EventRow::default()
+        ..EventRecord::default()
     })
 }
 

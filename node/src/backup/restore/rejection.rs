@@ -7,7 +7,7 @@ use crate::backup::reader::format_time;
 
 /// The reason why a restore was refused. Each message says what to change.
 #[derive(Debug, thiserror::Error)]
-pub enum RestoreRefusal {
+pub enum RestoreRejection {
     /// An object is damaged, and the operator has not accepted its loss.
     #[error("{0}: put it back, or add --skip-damaged")]
     Damaged(#[source] Box<BackupError>),

@@ -10,7 +10,8 @@ use bailiwick_core::policy::Consent;
 use bailiwick_core::spelling::is_respelling;
 use bailiwick_node_users::read::{read_event_states, read_former_states};
 use bailiwick_node_users::{
-    AnswerMeaning, BEFORE_ANY_CHOICE, Datum, DatumFate, DatumSource, UserAnswer as _, UserEvent,
+    AnswerMeaning, BEFORE_ANY_CHOICE, DataDisposition, DataOrigin, DataSource, UserAnswer as _,
+    UserEvent,
 };
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{LineState, MarkedLine};
@@ -148,10 +149,11 @@ impl EventService {
         let mut found = BTreeMap::new();
         for (line, row) in rows {
             let at = row.event.as_ref().and_then(|event| event.at).unwrap_or(BEFORE_ANY_CHOICE);
-            let verdict = known.judge(Datum { at, source: DatumSource::Import(Consent::None) });
+            let verdict =
+                known.check_access(DataOrigin { at, source: DataSource::Import(Consent::None) });
             if list_event_ids(row).any(|id| stored.contains_key(id)) {
                 found.insert(*line, FormerLine::Stored);
-            } else if verdict.fate == DatumFate::Forgotten {
+            } else if verdict.disposition == DataDisposition::Forgotten {
                 found.insert(*line, FormerLine::Forgotten);
             } else if verdict.choices.consent.meaning() == AnswerMeaning::Refuses {
                 found.insert(*line, FormerLine::Refused);
