@@ -251,7 +251,7 @@ fn a_place_that_leaves_a_suspended_parent_is_loosened() {
     let id = cluster.draft_pack(&lax_pack("pack = 'NO'\ndomain = 'eu'")).unwrap();
     cluster.take_steps(&id, "ada submit, ben approve").unwrap();
     cluster.act("cleo", suspension(Some("EU"))).unwrap();
-    assert_refused(cluster.take_steps(&id, "ada activate"), "the law has changed");
+    assert_refused(cluster.take_steps(&id, "ada activate"), "the policies have changed");
     assert_eq!(cluster.answer_in("NO"), "contextual@eu");
 }
 
