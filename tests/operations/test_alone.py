@@ -197,7 +197,7 @@ class Alone(OperatedDomains):
             self.sign_up(domain, f"heidi-{name}", HOSTED)
         status = self.operate(domain, "status", code=1)
         for other in set(self.domains) - {domain}:
-            self.assertIn(f"domain {other} does not confirm its law", status)
+            self.assertIn(f"domain {other} does not confirm its policies", status)
         if len(self.domains) == 3:
             self.assertIn("items and rows can't be changed", status)
             self.assertIn("no machine can join", status)

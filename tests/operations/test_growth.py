@@ -333,7 +333,7 @@ class Division(GrowingDomain):
 
         type(self).config = (self.folder / "n0/etc/node.toml").read_text()
         self.assertIn("a multiple of 2", self.restore_beside("--groups", 5, code=1))
-        self.assertIn("divided into 2 groups", self.restore_beside("--groups", 4))
+        self.assertIn("split into 2 shards", self.restore_beside("--groups", 4))
         self.assertIn("users_groups = 4\n", (self.folder / "beside.toml").read_text())
         (self.folder / "beside.toml").write_text(self.config.replace("n0/data", "beside"))
         refusal = self.run_program("node", "--config", self.folder / "beside.toml", code=1)
