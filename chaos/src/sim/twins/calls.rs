@@ -94,7 +94,7 @@ impl TwinWorld {
                 || route == Route::FindUser && text.contains(r#""unreachable":[""#)
                 || MISSED_NODE_SIGNS.iter().any(|sign| text.contains(sign));
             let is_late = status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS;
-            if self.is_cut || !(is_late || has_missed) {
+            if self.is_cut() || !(is_late || has_missed) {
                 break;
             }
             sleep(RETRY_PAUSE).await;

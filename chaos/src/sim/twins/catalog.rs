@@ -3,6 +3,7 @@
 use bailiwick_proto::routes::Operation as Route;
 use serde_json::{Value, json};
 
+use super::calls::token_to_caller;
 use super::script::TwinScript;
 use super::world::{HOMES, TwinWorld};
 use crate::sim::SimError;
@@ -40,6 +41,8 @@ const SUPPORT_MIN: usize = 5;
 const CROWD_COUNT: usize = 22;
 /// Those of them who also buy the sensitive item. One more reaches `item_support_min`, which must not suffice.
 const NEIGHBOR_COUNT: usize = 4;
+/// The anonymous requests of each morning: more than `k_min`, also if the hashes of some collide.
+const ANONYMOUS_COUNT: usize = 30;
 
 /// Returns the **souvenir** of a step: an item that only the person takes, and only in that step.
 pub(super) fn name_souvenir(step: usize) -> String {
@@ -156,4 +159,20 @@ pub(super) async fn open_shop(world: &TwinWorld, script: &TwinScript) -> Result<
     }).collect();
     let backend = world.backend(None, home);
     world.demand(&backend, Route::RecommendBatch, json!({"requests": requests})).await.map(drop)
+}
+
+/// Fills the day's cell of anonymous results in the regulator's report, and waits until it is stored.
+///
+/// Each such result counts as another person. So the visitor's requests alone could leave that cell one short of `k_min`,
+/// and the person would then rightly release it. A domain whose staff observe gets no crowd: their report would race with
+/// the storing of the crowd's attention, which takes longer.
+pub(super) async fn send_anonymous_crowd(world: &TwinWorld, script: &TwinScript) {
+    let homes: &[UserHome] = if script.is_secret_abroad() { &[GERMANY] } else { &HOMES };
+    for &home in homes {
+        for _ in 0..ANONYMOUS_COUNT {
+            let request = json!({"row": "popular", "limit": 1});
+            world.offer(&token_to_caller("", home), Route::Recommend, request).await;
+        }
+    }
+    world.wait_for_tallies().await;
 }

@@ -8,8 +8,7 @@ use serde_json::{Value, json};
 
 use super::catalog::COMMON_ITEM;
 use super::exceptions::{
-    EXCEPTIONS, LEASE_WARNING, LOG_AUDITS, RUN_ID_FIELD, SCORE_TOLERANCE, STAFF_FIELDS,
-    WAITING_TIME,
+    EXCEPTIONS, LOG_AUDITS, RUN_ID_FIELD, SCORE_TOLERANCE, STAFF_FIELDS, WAITING_TIME,
 };
 use super::observers::Observer;
 use crate::sim::client::SimResponse;
@@ -164,7 +163,6 @@ fn blank_exceptions(source: &str, value: &Value) -> Value {
         Value::String(text) if let Some((start, _)) = text.split_once(WAITING_TIME) => start.into(),
         Value::Array(values) => {
             let mut values: Vec<_> = values.iter().map(|it| blank_exceptions(source, it)).collect();
-            values.retain(|it| !it.as_str().is_some_and(|text| text.contains(LEASE_WARNING)));
             values.sort_by_cached_key(Value::to_string);
             values.into()
         }

@@ -138,8 +138,5 @@ pub(super) fn shows_lost_packets(route: Route, body: &[u8]) -> bool {
     }
 }
 
-/// The warning that a lease has ended. During a cut, it tells only the time.
-pub(super) const LEASE_WARNING: &str = "does not confirm its policies";
-
 /// Words of the findings that are known and not mended yet. A release has none.
 pub(super) const EXPECTED_FAILURES: &[&str] = &[];

@@ -54,7 +54,7 @@ impl SecretPerson {
         let events = build_events(world, &visit.taken, number);
         let body = json!({"events": events});
         let mut answer = None;
-        if visit.is_abroad && !world.is_cut {
+        if visit.is_abroad && !world.is_cut() {
             answer =
                 world.offer(&send_abroad(&guest, home), Route::RecordEvents, body.clone()).await;
         }

@@ -142,7 +142,7 @@ async fn play_steps(
     if world.is_ranked {
         observers.observations.extend(world.try_steering(person.is_some()).await?);
     }
-    world.wait_for_tallies().await;
+    catalog::send_anonymous_crowd(world, script).await;
     let mut is_narrow = false;
     for (number, step) in script.steps.iter().enumerate() {
         world.step = number;
@@ -151,7 +151,7 @@ async fn play_steps(
             TwinStep::Person(act) => {
                 if let Some(person) = &mut person {
                     person.perform_act(world, act).await?;
-                } else if world.is_cut
+                } else if world.is_cut()
                     && script.is_secret_abroad()
                     && matches!(act, PersonAct::Take(ActChannel::Trip, _))
                 {
@@ -185,6 +185,7 @@ async fn play_steps(
             }
             TwinStep::PassDays(days) => {
                 world.pass_days(*days).await?;
+                catalog::send_anonymous_crowd(world, script).await;
                 if let Some(person) = &mut person {
                     person.model.pass_days(*days);
                 }

@@ -218,6 +218,10 @@ impl ObserverTeam {
             ..ObserverClues::new(TEXAS, world.step, &guest.bearer)
         };
         world.wait_for_dead_links().await;
+        if world.is_cut() {
+            // Early in a cut, the person's domain serves the namesake itself.
+            self.travel_as_namesake(world).await?;
+        }
         let routes = self.draw_routes(world, SHOP_SCOPES);
         self.call_routes(
             world,
@@ -227,6 +231,7 @@ impl ObserverTeam {
             guess(),
         )
         .await;
+        world.wait_for_lease_end().await;
         self.travel_as_namesake(world).await?;
         let routes = self.draw_routes(world, STAFF_SCOPES);
         self.call_routes(world, Observer::OtherDomain, &world.staff(TEXAS)?, &routes, guess())
@@ -255,7 +260,7 @@ impl ObserverTeam {
     /// Returns the open routes in a drawn sequence. The last step has that of the table, and the shared writes too.
     fn draw_routes(&mut self, world: &TwinWorld, scopes: &str) -> Vec<Route> {
         let mut routes = list_open_routes(scopes);
-        if world.is_cut {
+        if world.is_cut() {
             routes.retain(|route| !CATALOG_READS.contains(route));
         }
         if world.step + 1 < self.step_count {
@@ -280,9 +285,12 @@ impl ObserverTeam {
             if matches!(route, Route::ClusterStatus | Route::FindUser) {
                 world.run_upkeep().await;
             }
+            if route == Route::GetReport {
+                world.wait_for_tallies().await;
+            }
             let body = clues.build_body(route, world.morning);
             let mut answer = world.call(caller, route, clues.fill_path(route), &body).await;
-            if !world.is_cut && shows_lost_packets(route, &answer.body) {
+            if !world.is_cut() && shows_lost_packets(route, &answer.body) {
                 world.wait_for_hellos().await;
                 answer = world.call(caller, route, clues.fill_path(route), &body).await;
             }

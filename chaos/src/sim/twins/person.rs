@@ -531,7 +531,7 @@ impl SecretPerson {
         let mut found = Vec::new();
         for _ in 0..DELIVERY_LOOKS_MAX {
             let exports = self.read_exports(world).await?;
-            found = self.model.check_exports(&exports, world.is_cut);
+            found = self.model.check_exports(&exports, world.is_cut());
             let mixing = self.lookalike.find_mixing(world, &exports.home).await?;
             found.extend(mixing.into_iter().map(|it| (PEOPLE_STAY_APART, it.to_owned())));
             found.retain(|violation| !self.reported.contains(violation));

@@ -36,7 +36,7 @@ impl TwinWorld {
         if in_us > 0 {
             self.record_violation(COUNTS_FLOW_LAWFULLY, "a node of us has the counts of eu");
         }
-        if self.is_cut {
+        if self.is_cut() {
             return Ok(());
         }
         for _ in 0..LOOKS_MAX {

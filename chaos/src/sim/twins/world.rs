@@ -16,7 +16,7 @@ use bailiwick_proto::store::statement_body::Content;
 use bailiwick_proto::v1::ServerKey;
 use bailiwick_testnode::APP;
 use prost::Message as _;
-use tokio::time::{advance, sleep};
+use tokio::time::{Instant, advance, sleep, sleep_until};
 
 use super::calls::SHOP_SCOPES;
 use crate::sim::SimError;
@@ -33,6 +33,9 @@ pub(super) const HOMES: [UserHome; 2] = [GERMANY, TEXAS];
 
 /// The clocks of the worlds drift apart by seconds, so their steps stay far from midnight.
 const MORNING: Duration = Duration::from_secs(6 * 3600);
+/// Each jump of the clock falls short of whole days by this much. A deadline is whole days after its request, and would
+/// otherwise pass while the observers ask, in one world before the other.
+const JUMP_SHORTFALL_MS: i64 = 20 * 60 * 1000;
 /// After this time the lists have each event, and no replica or cache is stale.
 const LISTS_DELAY: Duration = Duration::from_millis(1500);
 /// After this time each node has stored the regulator's counts of its lists, so a stop loses none.
@@ -41,6 +44,10 @@ const TALLIES_DELAY: Duration = Duration::from_secs(6);
 const RUN_TIME_MAX: Duration = Duration::from_secs(15);
 /// After this time a domain knows that it is alone.
 const ALONE_DELAY: Duration = Duration::from_secs(22);
+/// This long after a cut, no link crosses it, and the leases on the other domain's policies still hold.
+const DEAD_CUT_DELAY: Duration = Duration::from_secs(32);
+/// This long after a cut, those leases have ended. Their last renewal, and so chance, sets the exact moment.
+const LEASE_END_DELAY: Duration = Duration::from_secs(62);
 /// After this time no link leads to the former life of a node. Until then, chance decides which call fails on it.
 const DEAD_LINK_DELAY: Duration = Duration::from_secs(4);
 /// After this time a closed domain has no member in a shared group.
@@ -62,7 +69,8 @@ pub(super) struct TwinWorld {
     pub(super) server_keys: BTreeMap<UserHome, String>,
     /// The number of the current step.
     pub(super) step: usize,
-    pub(super) is_cut: bool,
+    /// The start of the current cut between the domains.
+    cut_at: Option<Instant>,
     /// Whether the person leaves all released counts as they are.
     pub(super) is_ranked: bool,
     /// The time of the last jump of the clock. It is the same in both worlds.
@@ -87,7 +95,7 @@ impl TwinWorld {
             groups,
             server_keys: BTreeMap::new(),
             step: 0,
-            is_cut: false,
+            cut_at: None,
             is_ranked: scenario == Scenario::RankedTwins,
             morning,
         };
@@ -170,6 +178,10 @@ impl TwinWorld {
         leader.ok_or_else(|| SimError::from_error("no node leads the users"))
     }
 
+    pub(super) fn is_cut(&self) -> bool {
+        self.cut_at.is_some()
+    }
+
     pub(super) fn now(&self) -> UnixMillis {
         read_clock(self.cluster.began)
     }
@@ -179,7 +191,7 @@ impl TwinWorld {
     }
 
     pub(super) async fn wait_until_ready(&self) -> Result<(), SimError> {
-        if self.is_cut {
+        if self.is_cut() {
             sleep(ALONE_DELAY).await;
             return Ok(());
         }
@@ -243,19 +255,26 @@ impl TwinWorld {
         }
         self.empty_outboxes().await;
         cut_off_domain(&self.cluster.links, &self.cluster.list_processes(), GERMANY.domain);
-        self.is_cut = true;
+        self.cut_at = Some(Instant::now());
     }
 
     /// Waits until no link crosses a cut. Until then, chance decides which nodes an answer names.
     pub(super) async fn wait_for_dead_links(&self) {
-        if self.is_cut {
-            sleep(ALONE_DELAY).await;
+        if let Some(cut_at) = self.cut_at {
+            sleep_until(cut_at + DEAD_CUT_DELAY).await;
+        }
+    }
+
+    /// Waits until a cut has outlasted the leases. Until then, chance decides whether a domain serves travelers.
+    pub(super) async fn wait_for_lease_end(&self) {
+        if let Some(cut_at) = self.cut_at {
+            sleep_until(cut_at + LEASE_END_DELAY).await;
         }
     }
 
     pub(super) async fn heal_links(&mut self) -> Result<(), SimError> {
         self.cluster.links.heal();
-        self.is_cut = false;
+        self.cut_at = None;
         self.wait_until_ready().await
     }
 
@@ -285,7 +304,7 @@ impl TwinWorld {
 
     /// Lets the clock jump. The nodes then scan and rewrite, as they would have done on each of these days.
     pub(super) async fn pass_days(&mut self, days: u32) -> Result<(), SimError> {
-        self.morning = self.morning.plus_ms(i64::from(days) * DAY_MS);
+        self.morning = self.morning.plus_ms(i64::from(days) * DAY_MS - JUMP_SHORTFALL_MS);
         advance(Duration::from_millis(self.morning.0.abs_diff(self.now().0))).await;
         self.wait_until_ready().await?;
         // An erasure that is delivered after the rewrite waits for the next one, and then counts as late.
