@@ -19,7 +19,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # Some tests cut links between network namespaces, or mount a full disk.
       options: --init --privileged
     steps:
@@ -28,7 +28,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 20
+          node-version: 26
       # .ci/setup gets mdBook and the link checker with it.
       - uses: mamba-org/setup-micromamba@v2
         with:

@@ -19,7 +19,7 @@ jobs:
     timeout-minutes: 120
     container:
       # The program links to the glibc of this system, so this is the oldest one that can run the packages.
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # buildah needs to mount.
       options: --init --privileged
     defaults:

@@ -14,7 +14,7 @@ use bailiwick_core::placement::DOMAIN_VOTERS_MAX;
 use bailiwick_tests::catalog;
 use bailiwick_tests::cluster::{Cluster, ClusterMode, ClusterStartError};
 use bailiwick_tests::wait::eventually;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use tokio::time::sleep;
 
@@ -153,7 +153,7 @@ async fn begin_move(binary: &Path, cluster: &Cluster, round: u64) {
         let groups = cluster.status("eu").await?.groups;
         let mut groups = groups.iter().filter(|group| group.group.starts_with("users-eu-"));
         let is_moving = groups.any(|group| group.members.len() > DOMAIN_VOTERS_MAX);
-        is_moving.then_some(()).ok_or("none does".to_owned())
+        is_moving.ok_or("none does".to_owned())
     })
     .await;
     // The command must not hold the disk when its power is cut.

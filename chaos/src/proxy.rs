@@ -11,7 +11,7 @@ use futures::StreamExt as _;
 use futures::future::try_join_all;
 use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
-use rand::{Rng, SeedableRng as _};
+use rand::{RngExt, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use tokio::sync::oneshot;
 use tokio::time::sleep;
@@ -39,7 +39,7 @@ pub struct LinkQuality {
 
 impl LinkQuality {
     /// Draws the delay of each copy of a packet. A lost packet has no copy.
-    fn draw_copies(&self, rng: &mut impl Rng) -> [Option<Duration>; 2] {
+    fn draw_copies(&self, rng: &mut impl RngExt) -> [Option<Duration>; 2] {
         let lost = self.cut || rng.random_bool(self.loss);
         let copies = if lost { 0 } else { 1 + usize::from(rng.random_bool(self.duplicate_rate)) };
         [0, 1].map(|copy| (copy < copies).then(|| self.delay + self.jitter.mul_f64(rng.random())))

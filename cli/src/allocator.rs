@@ -1,8 +1,9 @@
 //! The memory allocator of the program: mimalloc.
 #![expect(unsafe_code, reason = "mimalloc's options can only be set through its C interface")]
 
-use std::ffi::{c_int, c_long};
+use std::ffi::c_long;
 
+use libmimalloc_sys::{mi_option_purge_delay, mi_option_set_default};
 use mimalloc::MiMalloc;
 
 /// The system's allocator unmaps the large blocks of every training round, which stops all threads each time.
@@ -10,8 +11,6 @@ use mimalloc::MiMalloc;
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
 
-/// The number of `mi_option_purge_delay` in mimalloc's header. The crate does not name it.
-const PURGE_DELAY_OPTION: c_int = 15;
 /// The milliseconds after which mimalloc returns free memory to the system. Its default of one second holds much more
 /// memory while a large catalog is trained, and saves little time. `docs/design/learning.md` has the figures.
 const PURGE_DELAY_MS: c_long = 10;
@@ -19,5 +18,5 @@ const PURGE_DELAY_MS: c_long = 10;
 /// Returns free memory to the system early. `MIMALLOC_PURGE_DELAY` overrides the delay.
 pub(crate) fn configure_purge() {
     // SAFETY: the call sets a number that mimalloc reads, and no other thread runs yet.
-    unsafe { libmimalloc_sys::mi_option_set_default(PURGE_DELAY_OPTION, PURGE_DELAY_MS) };
+    unsafe { mi_option_set_default(mi_option_purge_delay, PURGE_DELAY_MS) };
 }

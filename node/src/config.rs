@@ -223,7 +223,8 @@ impl RawConfig {
     #[inline] // The large reader is then compiled with the command line, which is not optimized for speed.
     pub fn load(path: &std::path::Path) -> Result<Self, ConfigErrors> {
         read_config_file(path, "BAILIWICK_NODE_").map_err(|errors| {
-            ConfigErrors(errors.into_iter().map(|error| format!("  {error}")).collect())
+            let one_line = |error: String| format!("  {}", error.replace("\n  from ", ", from "));
+            ConfigErrors(errors.into_iter().map(|error| one_line(error.to_string())).collect())
         })
     }
 }

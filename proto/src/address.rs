@@ -27,7 +27,7 @@ impl HostAddress {
     /// # Errors
     /// [`ParseAddressError`] if `host` is neither.
     pub fn from_host(host: &str, port: u16) -> Result<Self, ParseAddressError> {
-        let bare = host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(host);
+        let bare = host.strip_circumfix('[', ']').unwrap_or(host);
         if let Ok(ip) = bare.parse::<IpAddr>() {
             return Ok(Self::Ip(SocketAddr::new(ip, port)));
         }

@@ -311,8 +311,8 @@ pub fn parse_erasure_id(text: &str) -> ValidationResult<[u8; 16]> {
         return Err(bad());
     }
     let mut id = [0; 16];
-    for (byte, pair) in id.iter_mut().zip(digits.chunks_exact(2)) {
-        *byte = pair.iter().fold(0, |byte, digit| byte << 4 | digit);
+    for (byte, [high, low]) in id.iter_mut().zip(digits.as_chunks().0) {
+        *byte = high << 4 | low;
     }
     Ok(id)
 }

@@ -148,6 +148,7 @@ fn bind_listener(address: SocketAddr) -> Result<TcpListener, StartError> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::time::Duration;
 
     use tokio::net::TcpStream;
@@ -160,7 +161,7 @@ mod tests {
         for waiting in 0..500 {
             let connect = TcpStream::connect(listener.local_addr().unwrap());
             let connected = tokio::time::timeout(Duration::from_secs(10), connect).await;
-            assert!(matches!(connected, Ok(Ok(_))), "after {waiting}: {connected:?}");
+            assert_matches!(connected, Ok(Ok(_)), "after {waiting}: {connected:?}");
         }
     }
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bailiwick_base::TaskSupervisor;
 use bailiwick_base::clock::system_clock;
+use bailiwick_base::tls::crypto_provider;
 use bailiwick_core::ids::DomainId;
 use bailiwick_net::certificates::{
     CertificateCell, FILE_CHECK_INTERVAL, FileStamps, list_public_problems,
@@ -126,7 +127,7 @@ impl PublicCertificate {
     }
 
     pub(crate) fn to_server_config(&self) -> Result<Arc<rustls::ServerConfig>, TlsError> {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(crypto_provider());
         let mut config = rustls::ServerConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()?
             .with_no_client_auth()

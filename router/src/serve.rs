@@ -1,6 +1,5 @@
 //! Listening ports and their connections. One port serves gRPC, gRPC-Web and HTTP+JSON over HTTP/1.1 and HTTP/2.
 
-use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -85,10 +84,7 @@ impl PortRoutes {
             Some(grpc) if wants_grpc => grpc.clone(),
             _ => self.http.clone(),
         };
-        router
-            .oneshot(request.map(Body::new))
-            .await
-            .unwrap_or_else(|never: Infallible| match never {})
+        router.oneshot(request.map(Body::new)).await.unwrap_or_else(|never| never)
     }
 }
 
@@ -243,7 +239,7 @@ async fn serve_connection(
                 Some(delay) => sleep(delay).await,
                 None => disconnect.notify_one(),
             }
-            Ok::<_, Infallible>(response.map(|body| answers.track_body(body)))
+            Ok::<_, !>(response.map(|body| answers.track_body(body)))
         }
     });
     let builder = configure_http(settings);

@@ -91,7 +91,7 @@ impl StaffDesk {
         assert_eq!(self.run_json(&format!("activate {id} --as ada"))["state"], "scheduled");
         let has_started = || async {
             let draft = self.run_json(&format!("status {id}"));
-            (draft["state"] == "active").then_some(()).ok_or(draft.to_string())
+            (draft["state"] == "active").ok_or(draft.to_string())
         };
         eventually("the start", WAIT_TIMEOUT, has_started).await;
     }
@@ -158,9 +158,8 @@ async fn shorten_a_time(desk: &StaffDesk) {
     desk.run_json(&format!("activate {id} --as ada"));
     assert_eq!(count_after_compact().await, 1);
     desk.assert_says(&format!("approve {id} --yes --as cleo"), 0, "would expire");
-    let has_expired = || async {
-        (count_after_compact().await == 0).then_some(()).ok_or("it is kept".to_owned())
-    };
+    let has_expired =
+        || async { (count_after_compact().await == 0).ok_or("it is kept".to_owned()) };
     eventually("the review has reached the leader", WAIT_TIMEOUT, has_expired).await;
 }
 
@@ -179,9 +178,7 @@ async fn tighten(desk: &StaffDesk) {
     let has_counts = || async {
         let effect = desk.run_json(&format!("effect {id}"));
         assert_ne!(effect["changed_cases"], json!([]));
-        (effect["changed_decisions"] == counted)
-            .then_some(())
-            .ok_or(effect["changed_decisions"].to_string())
+        (effect["changed_decisions"] == counted).ok_or(effect["changed_decisions"].to_string())
     };
     eventually("the logged decisions", WAIT_TIMEOUT, has_counts).await;
     for (step, code, message) in [

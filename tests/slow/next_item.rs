@@ -191,9 +191,7 @@ impl Shop {
                 item.item == "finale" && item.why.iter().any(|why| why.key == "rising")
             };
             let is_there = item_ids(&beside)[0] == "finale" && guest.items.iter().any(is_rising);
-            is_there
-                .then_some(())
-                .ok_or_else(|| format!("{:?} {:?}", item_ids(&beside), item_ids(&guest)))
+            is_there.ok_or_else(|| format!("{:?} {:?}", item_ids(&beside), item_ids(&guest)))
         })
         .await;
     }

@@ -66,7 +66,7 @@ async fn wait_for_slice(user: &TestUser<'_>, id: &str) {
             .await
             .map_err(|it| it.to_string())?;
         assert!(!report.slices[0].clean, "no file of eu was rewritten");
-        report.slices[0].done.then_some(()).ok_or(format!("{:?}", report.slices))
+        report.slices[0].done.ok_or(format!("{:?}", report.slices))
     };
     eventually("eu has erased the slice", WAIT_TIMEOUT, look).await;
 }
@@ -89,10 +89,7 @@ async fn wait_for_counts(cluster: &Cluster) {
             let answer = cluster.anonymous_client("eu").post("/v1/recommendations", &request).await;
             let answer: v1::RecommendResponse = answer.map_err(|it| it.to_string())?;
             let mut reasons = answer.items.iter().flat_map(|item| &item.why);
-            reasons
-                .any(|why| why.key.starts_with(reason))
-                .then_some(())
-                .ok_or(format!("{answer:?}"))
+            reasons.any(|why| why.key.starts_with(reason)).ok_or(format!("{answer:?}"))
         })
         .await;
     }
@@ -110,7 +107,7 @@ async fn a_restore_keeps_a_revocation_and_its_lost_erasure_is_sent_again() {
         .with_receipt(joe.set_consent(json!({"consent": "granted"})).await.receipt.as_ref());
     let send_like = || async {
         joe.send_events("eu", &json!([{"id": "1", "kind": "like", "item": "a"}])).await?;
-        (count_events_in_eu(&joe).await == 1).then_some(()).ok_or("not yet".to_owned())
+        (count_events_in_eu(&joe).await == 1).ok_or("not yet".to_owned())
     };
     eventually("the slice has the like", WAIT_TIMEOUT, send_like).await;
     import_baskets(&cluster);
@@ -140,9 +137,8 @@ async fn a_restore_keeps_a_revocation_and_its_lost_erasure_is_sent_again() {
     let refusal = backend.send(Method::POST, "/v1/recommendations", "{}".into()).await.unwrap();
     assert_eq!(refusal.status.as_u16(), 401);
     let joe = TestUser::new(&cluster, "joe", "US-CA");
-    let is_erased = || async {
-        (count_events_in_eu(&joe).await == 0).then_some(()).ok_or("the like is back".to_owned())
-    };
+    let is_erased =
+        || async { (count_events_in_eu(&joe).await == 0).ok_or("the like is back".to_owned()) };
     eventually("the slice is erased, though nobody reads the report", WAIT_TIMEOUT, is_erased)
         .await;
     wait_for_slice(&joe, &receipt.id).await;

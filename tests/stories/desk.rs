@@ -215,7 +215,7 @@ async fn the_desk_is_closed_to_other_domains_and_its_erasure_reaches_them() {
     expect(&officer, "POST /v1/users/erase", about.clone()).await;
     let is_confirmed = || async {
         let slices = &expect(&officer, FIND, about.clone()).await["erasure"]["slices"];
-        (slices[0]["done"] == true).then_some(()).ok_or(slices.to_string())
+        (slices[0]["done"] == true).ok_or(slices.to_string())
     };
     eventually("Europe has erased its slice", Duration::from_secs(60), is_confirmed).await;
     let abroad = expect(&indra.client_at("eu"), "GET /v1/me/export/local", Value::Null).await;
@@ -242,7 +242,7 @@ async fn staff_can_tell_neither_a_foreign_customer_nor_an_erased_one_from_an_unk
                 found["erasure"]["found"],
                 found["erasure"]["slices"]
             ]);
-            (told == json!([[], false, []])).then_some(()).ok_or(told.to_string())
+            (told == json!([[], false, []])).ok_or(told.to_string())
         };
         eventually("the answer of an unknown id", Duration::from_secs(60), is_unknown).await;
     }

@@ -63,7 +63,7 @@ impl Customer {
         let browser = self.open_browser("eu").await;
         let like = || async {
             let (_, answer) = call(&browser, "POST /v1/events", build_like(item)).await;
-            (answer["stored"] == "linked@eu").then_some(()).ok_or(answer.to_string())
+            (answer["stored"] == "linked@eu").ok_or(answer.to_string())
         };
         eventually("the like is stored in Germany", LONG, like).await;
     }
@@ -72,7 +72,7 @@ impl Customer {
         let browser = self.open_browser("eu").await;
         let look = || async {
             let held = list_items(&expect(&browser, "GET /v1/me/export/local", Value::Null).await);
-            (held == expected).then_some(()).ok_or(held)
+            (held == expected).ok_or(held)
         };
         eventually(expected, LONG, look).await;
     }
@@ -194,7 +194,7 @@ async fn an_erasure_under_the_new_id_reaches_what_has_stayed_under_the_former_on
     expect(&moved.0, "DELETE /v1/me", Value::Null).await;
     let look = || async {
         let held = mover.list_items().await;
-        held.is_empty().then_some(()).ok_or(held)
+        held.is_empty().ok_or(held)
     };
     eventually("the former home has erased her", LONG, look).await;
     assert_eq!(neighbor.list_items().await, "wine");

@@ -44,7 +44,7 @@ async fn export(user: &TestUser<'_>) -> Value {
 async fn await_holding(user: &TestUser<'_>, domain: &str, expected: &str) {
     let look = || async {
         let held = held_in(user, domain).await;
-        (held == expected).then_some(()).ok_or(held)
+        (held == expected).ok_or(held)
     };
     eventually(expected, LONG, look).await;
 }
@@ -81,7 +81,7 @@ async fn the_customer_1_of_three_shops_is_three_people() {
         let like = || async {
             let body = json!({"events": build_like(domain)});
             let (_, answer) = call(&in_germany, "POST /v1/events", body).await;
-            (answer["stored"] == "linked@eu").then_some(()).ok_or(answer.to_string())
+            (answer["stored"] == "linked@eu").ok_or(answer.to_string())
         };
         eventually("the like is stored in Germany", LONG, like).await;
         customers.push((customer, in_germany));
@@ -99,7 +99,7 @@ async fn the_customer_1_of_three_shops_is_three_people() {
     expect(&customers[0].0, "DELETE /v1/me", Value::Null).await;
     let is_erased = || async {
         let held = list_held().await;
-        (held == ["", "in", "eu"]).then_some(()).ok_or(held.join(", "))
+        (held == ["", "in", "eu"]).ok_or(held.join(", "))
     };
     eventually("the Californian alone is erased", LONG, is_erased).await;
     expect(&customers[2].0, "DELETE /v1/me", Value::Null).await;

@@ -126,7 +126,7 @@ async fn an_erasure_reaches_the_slice_of_a_guest_without_its_token() {
         let report =
             expect(&client, &format!("GET /v1/erasures/{}", receipt.id), Value::Null).await;
         let slice = &report["slices"][0];
-        (slice["domain"] == "eu" && slice["done"] == true).then_some(()).ok_or(report.to_string())
+        (slice["domain"] == "eu" && slice["done"] == true).ok_or(report.to_string())
     };
     eventually("the guest's slice is erased", Duration::from_secs(60), look).await;
     assert_eq!(held_in(&guest, "eu").await, "none");

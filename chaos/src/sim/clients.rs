@@ -11,7 +11,7 @@ use bailiwick_proto::v1;
 use futures::future::{join, join_all};
 use http::{Method, StatusCode};
 use parking_lot::Mutex;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};

@@ -17,7 +17,7 @@ use bailiwick_raft::types::LogVersion;
 use bailiwick_router::{NodeAddress, RouterLimits, RouterParts, RoutingConfig};
 use bailiwick_testkit::network::{Distance, LinkFaults, SimNetwork};
 use bailiwick_testnode::{APP, ClusterFiles, DomainRoots, NodePlace, NodePlan};
-use rand::{Rng as _, RngCore as _, SeedableRng as _};
+use rand::{Rng as _, RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use tokio::time::Instant;
 

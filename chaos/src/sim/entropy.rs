@@ -14,7 +14,7 @@ use std::cell::RefCell;
 
 use bailiwick_node_users::crypto::{EntropySource, SealError};
 use parking_lot::Mutex;
-use rand::{RngCore as _, SeedableRng as _};
+use rand::{Rng as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 
 /// The time of day on a simulation thread, in seconds since 1970.

@@ -23,7 +23,7 @@ use bailiwick_node_cluster::replication::RaftGroup;
 use bailiwick_raft::types::{GroupMember, LogVersion};
 use futures::FutureExt as _;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use tokio::time::{sleep, timeout};
 

@@ -22,7 +22,7 @@ use bailiwick_raft::wal::{FileSystem as _, LogError};
 use bailiwick_testkit::disk::SimDisk;
 use bailiwick_testnode::NodePlan;
 use parking_lot::Mutex;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};

@@ -1,7 +1,7 @@
 //! The scenarios. Each determines which faults a run draws, and how many.
 
 use bailiwick_raft::types::LogVersion;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 
 /// The kinds of faults.

@@ -16,7 +16,7 @@ use bailiwick_router::{NodeAddress, NodeConnector};
 use bailiwick_testkit::network::{LinkFaults, SimNetwork};
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, ReadHalf, WriteHalf, duplex};
 use tokio::sync::{mpsc, oneshot, watch};

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bailiwick_auth::{client_builder_for, direct_client_builder};
 use bailiwick_proto::v1;
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, header};
@@ -64,7 +65,7 @@ impl ApiClient {
     /// As [`ApiClient::new`], for a router on this machine that shows the certificate in `file`.
     pub(crate) fn with_pinned_certificate(address: &str, file: &Path) -> Result<Self, ClientError> {
         let tls = pin_certificate(file).map_err(ClientError::file_error(file))?;
-        let http = begin_http_client().no_proxy().use_preconfigured_tls(tls).build();
+        let http = configure(direct_client_builder()).tls_backend_preconfigured(tls).build();
         Ok(Self::from_http(http.map_err(ClientError::HttpSetup)?, &parse_address(address)?))
     }
 
@@ -242,22 +243,14 @@ fn parse_address(address: &str) -> Result<Url, ClientError> {
     url.ok_or_else(|| ClientError::InvalidAddress { address: address.chars().take(200).collect() })
 }
 
-fn begin_http_client() -> reqwest::ClientBuilder {
+fn configure(builder: reqwest::ClientBuilder) -> reqwest::ClientBuilder {
     // A redirect would carry the request to a router that the caller did not choose.
-    reqwest::Client::builder()
-        .redirect(redirect::Policy::none())
-        .connect_timeout(CONNECT_TIMEOUT)
-        .http1_only()
+    builder.redirect(redirect::Policy::none()).connect_timeout(CONNECT_TIMEOUT).http1_only()
 }
 
 fn build_http_client(address: &Url, ca_pem: Option<&[u8]>) -> reqwest::Result<reqwest::Client> {
-    let mut builder = begin_http_client();
-    if address.scheme() == "http" {
-        // A proxy could read the token. And reading the system's CAs takes longer than a call to a local router.
-        builder = builder.no_proxy().tls_built_in_root_certs(false);
-    }
     let authorities = ca_pem.map(Certificate::from_pem_bundle).transpose()?.unwrap_or_default();
-    authorities.into_iter().fold(builder, reqwest::ClientBuilder::add_root_certificate).build()
+    configure(client_builder_for(address.as_str())).tls_certs_merge(authorities).build()
 }
 
 fn token_to_header(token: &str) -> Result<HeaderValue, ClientError> {
@@ -287,6 +280,8 @@ fn to_json<Q: Serialize>(message: &Q) -> Result<Bytes, ClientError> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -309,7 +304,7 @@ mod tests {
     fn a_token_that_came_over_tls_never_goes_without() {
         let secure = ApiClient::new("https://a").unwrap();
         assert!(secure.with_address("https://b").is_ok());
-        assert!(matches!(secure.with_address("http://b"), Err(ClientError::InsecureEdge(_))));
+        assert_matches!(secure.with_address("http://b"), Err(ClientError::InsecureEdge(_)));
         assert!(ApiClient::new("http://a").unwrap().with_address("https://b").unwrap().has_tls());
     }
 

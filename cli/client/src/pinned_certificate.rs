@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use bailiwick_base::tls::crypto_provider;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::pem::PemObject as _;
@@ -18,7 +19,7 @@ struct PinnedCertificate {
 
 /// Returns settings that accept only the holder of the first certificate in `file`.
 pub(crate) fn pin_certificate(file: &Path) -> Result<ClientConfig, Error> {
-    let provider = rustls::crypto::ring::default_provider();
+    let provider = crypto_provider();
     let algorithms = provider.signature_verification_algorithms;
     let verifier = Arc::new(PinnedCertificate { file: file.to_owned(), algorithms });
     Ok(ClientConfig::builder_with_provider(Arc::new(provider))

@@ -78,6 +78,8 @@ fn status_to_error_kind(status: StatusCode) -> ErrorKind {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use bailiwick_proto::v1;
     use http::HeaderValue;
 
@@ -100,8 +102,6 @@ mod tests {
         assert_eq!(kind(answer(200, "{}}")), ErrorKind::Broken);
         let mut moved = answer(307, "");
         moved.headers.insert(header::LOCATION, HeaderValue::from_static("http://home/"));
-        assert!(
-            matches!(parse_response::<v1::Consent>(&moved), Err(ClientError::Redirect { to }) if to == "http://home/")
-        );
+        assert_matches!(parse_response::<v1::Consent>(&moved), Err(ClientError::Redirect { to }) if to == "http://home/");
     }
 }

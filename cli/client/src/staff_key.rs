@@ -41,6 +41,7 @@ pub fn read_key(file: &Path) -> Result<SigningKey, KeyFileError> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::os::unix::fs::MetadataExt as _;
 
     use super::*;
@@ -54,6 +55,6 @@ mod tests {
         assert!(create_key(&file).is_err());
         assert_eq!(read_key(&file).unwrap().public_key(), key);
         std::fs::write(&file, key.to_string()).unwrap();
-        assert!(matches!(read_key(&file), Err(KeyFileError::NotAKey(_))));
+        assert_matches!(read_key(&file).err(), Some(KeyFileError::NotAKey(_)));
     }
 }

@@ -1,5 +1,6 @@
 //! Tests of the bench against a small router with known behaviour.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -147,7 +148,7 @@ async fn another_machine_is_not_loaded_by_mistake() {
     for target in ["http://192.0.2.1:8080", "nonsense"] {
         let line = format!("--target {target} --key /nowhere");
         let refused = run(&args(&line).unwrap(), |_| ()).await.unwrap_err();
-        assert!(matches!(refused, BenchError::RemoteTarget { .. }), "{refused}");
+        assert_matches!(refused, BenchError::RemoteTarget { .. });
     }
     let line = "--target http://[::1]:9 --key /nowhere";
     let error = run(&args(line).unwrap(), |_| ()).await.unwrap_err();
@@ -157,7 +158,7 @@ async fn another_machine_is_not_loaded_by_mistake() {
 #[tokio::test]
 async fn a_cluster_is_not_measured_without_a_key() {
     let error = run(&args("--router http://[::1]:9").unwrap(), |_| ()).await.unwrap_err();
-    assert!(matches!(error, BenchError::NoUsers), "{error}");
+    assert_matches!(error, BenchError::NoUsers);
 }
 
 #[test]

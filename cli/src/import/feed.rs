@@ -6,9 +6,10 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use bailiwick_auth::https_client_builder;
 use bailiwick_import::{FeedError, FeedLimits};
 use reqwest::Url;
-use reqwest::blocking::Client;
+use reqwest::blocking::ClientBuilder;
 use reqwest::header::ACCEPT_ENCODING;
 use reqwest::redirect::Policy;
 
@@ -66,7 +67,7 @@ fn download_feed(address: &str) -> Result<File, FeedError> {
     });
     let limits = FeedLimits::DEFAULT;
     // The timeout holds for each read. A `Referer` would tell the address to the next server.
-    let mut builder = Client::builder()
+    let mut builder = ClientBuilder::from(https_client_builder())
         .user_agent(USER_AGENT)
         .redirect(redirects)
         .referer(false)

@@ -117,7 +117,7 @@ impl DoctorReport {
             admin.set_ip(Ipv4Addr::LOCALHOST.into());
         }
         let asked = async {
-            let client = reqwest::Client::builder().no_proxy().timeout(HEALTH_TIMEOUT).build()?;
+            let client = bailiwick_auth::direct_client_builder().timeout(HEALTH_TIMEOUT).build()?;
             client
                 .get(format!("http://{admin}/readyz"))
                 .send()

@@ -109,7 +109,7 @@ impl PeriodArgs {
         } else {
             domains.iter().try_for_each(|audit| write_log_audit(out, audit, check))?
         }
-        ok.then_some(()).ok_or_else(|| RightsError::Failed("the decision log is not proven".into()))
+        ok.ok_or_else(|| RightsError::Failed("the decision log is not proven".into()))
     }
 
     async fn write_report(

@@ -43,5 +43,5 @@ pub(super) async fn run_audit(
     } else {
         write_verdict(out, &verdict, is_self_test)?
     }
-    verdict.ok.then_some(()).ok_or_else(|| RightsError::Failed("residency is not proven".into()))
+    verdict.ok.ok_or_else(|| RightsError::Failed("residency is not proven".into()))
 }

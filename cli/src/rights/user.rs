@@ -111,7 +111,7 @@ impl UserCommand {
         };
         let language = parse_language(args.language.as_deref().unwrap_or_default())
             .map_err(|failure| RightsError::Failed(failure.message))?;
-        let today = jiff::Timestamp::now().to_zoned(jiff::tz::TimeZone::UTC).date();
+        let today = jiff::Timestamp::now().to_zoned_datetime(jiff::tz::TimeZone::UTC).date();
         let clients = args.staff.connect()?;
         let (client, mut raw) = ask_desk(&clients, action, &request).await?;
         if let Self::Export { letter: true, .. } = self {

@@ -71,8 +71,8 @@ pub(super) fn create_provider() -> Result<Option<SdkTracerProvider>, Box<dyn Err
     if !is_set("OTEL_EXPORTER_OTLP_ENDPOINT") && !is_set("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT") {
         return Ok(None);
     }
-    let client =
-        BlockingClient(reqwest::blocking::Client::builder().timeout(EXPORT_TIMEOUT).build()?);
+    let builder = reqwest::blocking::ClientBuilder::from(bailiwick_auth::https_client_builder());
+    let client = BlockingClient(builder.timeout(EXPORT_TIMEOUT).build()?);
     let exporter =
         opentelemetry_otlp::SpanExporter::builder().with_http().with_http_client(client).build()?;
     let resource = if is_set("OTEL_SERVICE_NAME") {

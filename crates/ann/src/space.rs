@@ -81,7 +81,7 @@ impl VectorSpace {
         check_values(vector)?;
         let has_unit_length =
             self.metric != Metric::Cosine || (dispatch::dot(vector, vector) - 1.0).abs() < 0.02;
-        has_unit_length.then_some(()).ok_or(AnnError::ZeroVector)
+        has_unit_length.ok_or(AnnError::ZeroVector)
     }
 
     /// Returns the exact score of two vectors of this space. For the cosine, neither may be longer than 1.

@@ -7,12 +7,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_core::ids::Issuer;
-use reqwest::{Client, ClientBuilder, Response, Url, redirect};
+use reqwest::{Client, Response, Url};
 use serde::Deserialize;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::key_set::{KEY_SET_BYTES_MAX, KeySet};
+use crate::http_client::client_builder_for;
 
 const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
 /// The shortest pause between two fetches. Anybody can send tokens with unknown keys.
@@ -134,16 +135,8 @@ impl DiscoveryDocument {
     }
 }
 
-/// Begins a client for an address that [`parse_safe_url`] takes. A redirect would lead to one that nobody has checked,
-/// and a proxy could read and change clear text.
-pub fn begin_safe_client(address: &str) -> ClientBuilder {
-    let builder = Client::builder().redirect(redirect::Policy::none());
-    let is_clear = Url::parse(address).is_ok_and(|url| url.scheme() == "http");
-    if is_clear { builder.no_proxy() } else { builder }
-}
-
 pub(super) fn build_client(issuer: &str) -> Result<Client, String> {
-    let client = begin_safe_client(issuer).timeout(FETCH_TIMEOUT);
+    let client = client_builder_for(issuer).timeout(FETCH_TIMEOUT);
     client.user_agent("bailiwick").build().map_err(|error| describe_error(&error))
 }
 

@@ -10,6 +10,7 @@
 //! | `server_keys`, `named_user` | a backend's keys, the tokens that they mint, and the headers that name their user |
 //! | `role` | the tokens of guests, and of links to *My data* |
 //! | `login` | the code flow at an OpenID provider |
+//! | `http_client` | the trust and the proxy of every outgoing HTTP client |
 //! | `mint`, `explain` | tokens for development, and the reading of a token for `doctor` |
 
 use std::collections::BTreeSet;
@@ -29,6 +30,7 @@ mod explain;
 #[cfg(feature = "fuzzing")]
 pub mod fuzz;
 mod header;
+mod http_client;
 mod jwks_refresh;
 mod key_file;
 mod key_set;
@@ -43,7 +45,8 @@ mod verifier;
 pub use access::check_access;
 pub use bailiwick_proto::token_scope::{STAFF_KEY_PREFIX, TokenScope};
 pub use explain::TokenReading;
-pub use jwks_refresh::{begin_safe_client, parse_safe_url};
+pub use http_client::{client_builder_for, direct_client_builder, https_client_builder};
+pub use jwks_refresh::parse_safe_url;
 pub use key_file::TokenSetupError;
 pub use login::{GrantedTokens, LoginClient, LoginError, LoginSettings};
 pub use mint::{NewToken, TokenMinter};

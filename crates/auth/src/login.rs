@@ -199,9 +199,7 @@ impl LoginSettings {
             ("nonce", get("nonce") == nonce),
             ("exp", get("exp").as_f64().is_some_and(|end| end + LEEWAY_S > now.0 as f64 / 1000.0)),
         ];
-        checks
-            .into_iter()
-            .try_for_each(|(claim, holds)| holds.then_some(()).ok_or(LoginError::IdToken(claim)))
+        checks.into_iter().try_for_each(|(claim, holds)| holds.ok_or(LoginError::IdToken(claim)))
     }
 }
 

@@ -59,14 +59,14 @@ impl TokenRole {
         let is_allowed = self != Self::DataPage
             || DATA_PAGE_METHODS.contains(&method)
             || matches!(AccessRule::of_method(method), AccessRule::Public);
-        is_allowed.then_some(()).ok_or_else(refuse_link)
+        is_allowed.ok_or_else(refuse_link)
     }
 
     /// Checks that the role allows events of these kinds. The page only hides items, and takes events back.
     pub fn check_events(self, mut kinds: impl Iterator<Item = EventKind>) -> Result<(), Failure> {
         let is_allowed = self != Self::DataPage
             || kinds.all(|kind| kind.is_instruction() || kind == EventKind::Undo);
-        is_allowed.then_some(()).ok_or_else(refuse_link)
+        is_allowed.ok_or_else(refuse_link)
     }
 }
 

@@ -7,6 +7,7 @@
 //! | `config_file` | settings from a file and the environment |
 //! | `clock`, `backoff`, `stagger` | the time, the pause between dials, and the spread of periodic calls |
 //! | `signal` | the signals that stop a process |
+//! | `tls` | the cryptography of TLS |
 //! | `marker_watch` | finds planted markers in bytes that pass by, for the audit of residency |
 //! | `mutant` | bugs that tests inject, and the macro [`injected_bug!`] that switches one on |
 
@@ -20,5 +21,6 @@ pub mod secret;
 pub mod signal;
 pub mod stagger;
 pub mod supervisor;
+pub mod tls;
 
 pub use supervisor::TaskSupervisor;

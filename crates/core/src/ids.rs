@@ -155,40 +155,84 @@ fn is_printable(c: char) -> bool {
 text_id!(
     /// The id of a place with its own law, such as `EU-DE`. A valid id can be unknown: without a pack it counts as
     /// STRICT.
-    Jurisdiction, "jurisdiction", limits::JURISDICTION_BYTES_MAX,
-    "letters, digits and `-`", |c| c.is_ascii_alphanumeric() || c == '-', fmt_plain
+    Jurisdiction,
+    "jurisdiction",
+    limits::JURISDICTION_BYTES_MAX,
+    "letters, digits and `-`",
+    |c| c.is_ascii_alphanumeric() || c == '-',
+    fmt_plain
 );
 text_id!(
     /// A residency domain, such as `eu`. It is a set of places whose personal data may be stored together.
-    DomainId, "domain", limits::LABEL_BYTES_MAX, "lower-case letters, digits and `-`", is_label_char, fmt_plain
+    DomainId,
+    "domain",
+    limits::LABEL_BYTES_MAX,
+    "lower-case letters, digits and `-`",
+    is_label_char,
+    fmt_plain
 );
 text_id!(
     /// A region inside exactly one domain, where nodes run, such as `eu-west`.
-    RegionId, "region", limits::LABEL_BYTES_MAX, "lower-case letters, digits and `-`", is_label_char, fmt_plain
+    RegionId,
+    "region",
+    limits::LABEL_BYTES_MAX,
+    "lower-case letters, digits and `-`",
+    is_label_char,
+    fmt_plain
 );
 text_id!(
     /// The name of one node process, such as `eu-west-1`.
-    NodeName, "node name", limits::LABEL_BYTES_MAX, "lower-case letters, digits and `-`", is_label_char, fmt_plain
+    NodeName,
+    "node name",
+    limits::LABEL_BYTES_MAX,
+    "lower-case letters, digits and `-`",
+    is_label_char,
+    fmt_plain
 );
 text_id!(
     /// The cluster's name. It is the trust domain of the cluster's certificates.
-    ClusterName, "cluster name", limits::LABEL_BYTES_MAX, "lower-case letters, digits and `-`", is_label_char, fmt_plain
+    ClusterName,
+    "cluster name",
+    limits::LABEL_BYTES_MAX,
+    "lower-case letters, digits and `-`",
+    is_label_char,
+    fmt_plain
 );
 text_id!(
     /// The id of an item in the catalog.
-    ItemId, "item id", limits::ITEM_ID_BYTES_MAX, "no control characters", is_printable, fmt_plain
+    ItemId,
+    "item id",
+    limits::ITEM_ID_BYTES_MAX,
+    "no control characters",
+    is_printable,
+    fmt_plain
 );
 text_id!(
     /// The id of a user, from the token's claim `sub`. It is personal: `Debug` redacts it, and it has no `Display`.
-    Subject, "sub", limits::SUBJECT_BYTES_MAX, "no control characters", is_printable, fmt_redacted
+    Subject,
+    "sub",
+    limits::SUBJECT_BYTES_MAX,
+    "no control characters",
+    is_printable,
+    fmt_redacted
 );
 text_id!(
     /// The issuer of a token.
-    Issuer, "issuer", limits::ISSUER_BYTES_MAX, "no control characters", is_printable, fmt_plain
+    Issuer,
+    "issuer",
+    limits::ISSUER_BYTES_MAX,
+    "no control characters",
+    is_printable,
+    fmt_plain
 );
 text_id!(
     /// The id that an app gave to an event. It may be linked to a user: `Debug` redacts it, and it has no `Display`.
-    EventId, "event id", limits::EVENT_ID_BYTES_MAX, "no control characters", is_printable, fmt_redacted
+    EventId,
+    "event id",
+    limits::EVENT_ID_BYTES_MAX,
+    "no control characters",
+    is_printable,
+    fmt_redacted
 );
 display!(Jurisdiction, DomainId, RegionId, NodeName, ClusterName, ItemId, Issuer);
 

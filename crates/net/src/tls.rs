@@ -11,6 +11,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use bailiwick_base::secret::FileError;
+use bailiwick_base::tls::crypto_provider;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{ClusterName, DomainId};
 use bailiwick_proto::edge::Revocation;
@@ -142,7 +143,7 @@ impl PeerVerifier {
             revocations: RwLock::default(),
             grace: RwLock::default(),
             connections: OpenConnections::default(),
-            provider: Arc::new(rustls::crypto::ring::default_provider()),
+            provider: Arc::new(crypto_provider()),
         };
         verifier.replace_bundle(bundle.clone()).map(|()| Arc::new(verifier))
     }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bailiwick_auth::{direct_client_builder, https_client_builder};
 use http_body_util::BodyExt as _;
 use object_store::aws::{AmazonS3, AmazonS3Builder};
 use object_store::client::{
@@ -82,24 +83,24 @@ fn check_credentials(is_set: impl Fn(&str) -> bool) -> Result<(), BackupError> {
     }
 }
 
-fn begin_client() -> reqwest::ClientBuilder {
-    let client = reqwest::Client::builder().connect_timeout(CONNECT_TIMEOUT).timeout(CALL_TIMEOUT);
-    client.redirect(reqwest::redirect::Policy::none())
+fn configure(builder: reqwest::ClientBuilder) -> reqwest::ClientBuilder {
+    let builder = builder.connect_timeout(CONNECT_TIMEOUT).timeout(CALL_TIMEOUT);
+    builder.redirect(reqwest::redirect::Policy::none())
 }
 
 fn build_client() -> Result<BucketClient, BackupError> {
-    let mut encrypted = begin_client();
+    let mut encrypted = configure(https_client_builder());
     if let Some(path) = std::env::var_os("AWS_CA_BUNDLE") {
         let unreadable =
             |error: &dyn std::fmt::Display| BackupError::other(format!("AWS_CA_BUNDLE: {error}"));
         let text = std::fs::read(path).map_err(|error| unreadable(&error))?;
         let roots =
             reqwest::Certificate::from_pem_bundle(&text).map_err(|error| unreadable(&error))?;
-        encrypted = roots.into_iter().fold(encrypted, reqwest::ClientBuilder::add_root_certificate);
+        encrypted = encrypted.tls_certs_merge(roots);
     }
     let forbids_clear = std::env::var("AWS_ALLOW_HTTP")
         .is_ok_and(|word| ["false", "0", "off", "no", "n"].contains(&word.to_lowercase().as_str()));
-    let clear = (!forbids_clear).then(|| begin_client().no_proxy().build());
+    let clear = (!forbids_clear).then(|| configure(direct_client_builder()).build());
     Ok(BucketClient {
         encrypted: encrypted.build().map_err(BackupError::refused)?,
         clear: clear.transpose().map_err(BackupError::refused)?,

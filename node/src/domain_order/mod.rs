@@ -270,7 +270,6 @@ impl DomainOrder {
         self.client
             .group
             .is_healthy()
-            .then_some(())
             .ok_or_else(|| Failure::unavailable("the control group has no quorum"))
     }
 }

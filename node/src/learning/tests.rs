@@ -1,5 +1,6 @@
 //! Tests of secure aggregation: sums are exact, and masked updates reveal nothing.
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bailiwick_core::ids::DomainId;
@@ -182,11 +183,9 @@ fn a_mask_serves_once() {
     let masks = all.get_mut(&domain("eu")).unwrap();
     masks.mask_update(AGAIN, share(1)).unwrap();
     for spent in [FIRST, AGAIN] {
-        assert!(
-            matches!(
-                masks.mask_update(spent, share(2)),
-                Err(AggregationError::AttemptReused { .. })
-            ),
+        assert_matches!(
+            masks.mask_update(spent, share(2)),
+            Err(AggregationError::AttemptReused { .. }),
             "{spent}"
         );
     }
@@ -222,24 +221,24 @@ fn what_does_not_belong_is_refused() {
 fn nobody_sums_alone_and_no_key_is_guessed() {
     let random = SystemRandom::new();
     let alone = BTreeSet::from([domain("eu")]);
-    assert!(matches!(
+    assert_matches!(
         KeyExchange::new(RUN, &domain("eu"), &alone, &random),
         Err(AggregationError::TooFewDomains { .. })
-    ));
-    assert!(matches!(
+    );
+    assert_matches!(
         SecureAggregator::new(FIRST, alone, (1, 1), fineness()),
         Err(AggregationError::TooFewDomains { domains: 1 })
-    ));
+    );
     let offer = || KeyExchange::new(RUN, &domain("eu"), &domains(), &random).unwrap();
-    assert!(matches!(offer().derive_masks(&BTreeMap::new()), Err(AggregationError::NoKey { .. })));
+    assert_matches!(offer().derive_masks(&BTreeMap::new()), Err(AggregationError::NoKey { .. }));
     // All-zero keys are of small order, so every party knows the secret agreed on with them.
     let zero_keys = domains().into_iter().map(|peer| (peer, vec![0; 32])).collect();
-    assert!(matches!(offer().derive_masks(&zero_keys), Err(AggregationError::KeyAgreement { .. })));
+    assert_matches!(offer().derive_masks(&zero_keys), Err(AggregationError::KeyAgreement { .. }));
     let short = domains().into_iter().map(|peer| (peer, vec![9; 5])).collect();
-    assert!(matches!(offer().derive_masks(&short), Err(AggregationError::KeyAgreement { .. })));
+    assert_matches!(offer().derive_masks(&short), Err(AggregationError::KeyAgreement { .. }));
 
     let mut two = agreed().remove(&domain("eu")).unwrap();
     two.remove_peer(&domain("in")).unwrap();
-    assert!(matches!(two.remove_peer(&domain("us")), Err(AggregationError::TooFewDomains { .. })));
+    assert_matches!(two.remove_peer(&domain("us")), Err(AggregationError::TooFewDomains { .. }));
     assert_eq!(two.peers().collect::<Vec<_>>(), [&domain("us")]);
 }

@@ -5,6 +5,7 @@ mod circles;
 mod release;
 mod sharing;
 
+use std::assert_matches;
 use std::time::{Duration, Instant};
 
 use bailiwick_node::learning::RetrainingSchedule;
@@ -94,7 +95,7 @@ async fn what_is_learned_together_is_served_everywhere() {
     // The ledger holds the privacy budget of each run. With noise, the census is still close to the real number.
     let ledger = second.privacy.as_ref().unwrap();
     let epsilons: Vec<Option<f64>> = ledger.spent.iter().map(|spent| spent.epsilon).collect();
-    assert!(matches!(epsilons[..], [None, Some(e)] if (e - 1000.0).abs() < 1e-6), "{ledger:?}");
+    assert_matches!(epsilons[..], [None, Some(e)] if (e - 1000.0).abs() < 1e-6, "{ledger:?}");
     assert!((ledger.epsilon - 1000.0).abs() < 1e-6 && ledger.delta == 1e-6, "{ledger:?}");
     assert_eq!(second.run.as_ref().unwrap().epsilon, Some(1000.0));
     assert!(second.active.as_ref().unwrap().people.abs_diff(60) < 20, "{second:?}");

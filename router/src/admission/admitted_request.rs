@@ -15,7 +15,7 @@ use bailiwick_proto::edge;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::routes::{Operation, RouteClass};
 use http::{HeaderMap, HeaderName};
-use rand::Rng as _;
+use rand::RngExt as _;
 use tokio::time::Instant;
 
 use super::fairness::ClientStanding;

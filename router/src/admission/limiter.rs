@@ -123,7 +123,7 @@ impl AdaptiveLimiter {
     ) -> Option<AdmissionPermit> {
         let limit = self.limit_for(standing, BURST_COST);
         let room = |now: usize| (now < limit).then_some(now + 1);
-        let entered = self.in_flight.fetch_update(Ordering::AcqRel, Ordering::Acquire, room);
+        let entered = self.in_flight.try_update(Ordering::AcqRel, Ordering::Acquire, room);
         entered.ok().map(|_| AdmissionPermit(Arc::clone(self)))
     }
 

@@ -13,8 +13,7 @@ pub(super) async fn enrol_key(
 ) -> Result<Json<v1::PolicyKey>, ConsoleError> {
     let site = caller.login.dev_site.as_ref().ok_or(ConsoleError::Enrolment)?;
     let enrolment = async {
-        let client =
-            reqwest::Client::builder().no_proxy().tls_built_in_root_certs(false).build()?;
+        let client = bailiwick_auth::direct_client_builder().build()?;
         let request = client.post(format!("{site}/staff/keys")).json(&(&caller.login.name, key));
         request.send().await?.error_for_status()?.json().await
     };

@@ -71,7 +71,7 @@ async fn a_client_that_does_not_read_its_answer_loses_the_connection() {
         routing.limits.write_timeout = Duration::from_millis(100);
     })
     .await;
-    let slow = reqwest::Client::builder()
+    let slow = bailiwick_auth::direct_client_builder()
         .http2_prior_knowledge()
         .http2_initial_stream_window_size(1024)
         .build()

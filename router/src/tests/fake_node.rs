@@ -379,7 +379,7 @@ pub(super) async fn rig_with(
     };
     let router = Router::start(parts, &tasks).unwrap();
     let no_redirects = reqwest::redirect::Policy::none();
-    let http = reqwest::Client::builder().redirect(no_redirects).build().unwrap();
+    let http = bailiwick_auth::direct_client_builder().redirect(no_redirects).build().unwrap();
     let rig = Rig { router, nodes, http, minter, tasks, _dir: dir };
     rig.until(|rig| rig.router.unready_reasons().is_empty()).await;
     rig

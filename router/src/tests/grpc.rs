@@ -190,7 +190,7 @@ async fn every_route_of_the_table_is_served_and_refuses_a_damaged_message() {
         let path = real(operation.path());
         let parts = operation.path().split('/').zip(path.split('/'));
         let parameters = parts.filter_map(|(name, value)| {
-            Some((name.strip_prefix('{')?.strip_suffix('}')?.to_owned(), value.to_owned()))
+            Some((name.strip_circumfix('{', '}')?.to_owned(), value.to_owned()))
         });
         let input =
             HttpInput { body: good_body(operation).into(), parameters: parameters.collect() };

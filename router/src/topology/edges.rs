@@ -213,7 +213,7 @@ pub(crate) async fn follow_edges(state: Arc<RouterState>) {
 pub(crate) async fn maintain_own_edge(state: Arc<RouterState>) {
     let wanted = state.config.own_edge_url.as_deref().unwrap_or_default();
     let mut was_stated = false;
-    for round in 0.. {
+    for round in 0..usize::MAX {
         sleep(ASK_INTERVAL).await;
         let stated = state.edges.read().report.as_ref().map(|report| report.caller_url.clone());
         let problem = match stated.as_deref() {

@@ -15,7 +15,7 @@ use bailiwick_proto::failure::{CodedFailure, Failure, FailureCode};
 use bailiwick_proto::holder_hint::HolderHint;
 use bailiwick_proto::routes::{AnyAnswer, CallEffect, Operation, RouteClass};
 use bytes::Bytes;
-use rand::Rng as _;
+use rand::RngExt as _;
 use tokio::time::Instant;
 use tonic::{Code, Status};
 

@@ -114,7 +114,7 @@ async fn fetch_topology(
 /// Asks the nodes of this domain in turn, since the one that renews the lease never tells of its own revocation. Nodes
 /// without a lease are asked each time.
 async fn run_cross_checks(state: Arc<RouterState>) {
-    for round in 0.. {
+    for round in 0..usize::MAX {
         tokio::time::sleep(CROSS_CHECK_INTERVAL).await;
         let view = state.cluster_view.current();
         let mut nodes = view.nodes.clone();
@@ -183,7 +183,7 @@ fn rank_node(state: &RouterState, node: &UpstreamNode) -> (bool, bool, bool, f64
 async fn run_probes(state: &RouterState, is_domestic: bool) {
     let mut ticks = tokio::time::interval(PROBE_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    for round in 0.. {
+    for round in 0..usize::MAX {
         ticks.tick().await;
         let view = state.cluster_view.current();
         let is_idle = !view.nodes.iter().any(|node| node.health.was_requested(IDLE_TIME));

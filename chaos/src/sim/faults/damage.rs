@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bailiwick_core::ids::NodeName;
 use bailiwick_testkit::disk::DiskCall;
-use rand::Rng as _;
+use rand::RngExt as _;
 
 use super::{DataLoss, FaultInjector, FaultKind, SimCluster, SimError};
 use crate::sim::node::SimNode;

@@ -1,7 +1,6 @@
 //! Faults that are never repaired. They hit the node that leads all groups of its domain, and the domain must serve
 //! without it. The seed's remainder chooses the fault, so that seven seeds in a row have them all.
 
-use std::convert::Infallible;
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +9,7 @@ use bailiwick_core::ids::NodeName;
 use bailiwick_node_cluster::replication::RaftGroup;
 use http::Method;
 use openraft::async_runtime::WatchReceiver as _;
-use rand::Rng as _;
+use rand::RngExt as _;
 use serde_json::json;
 use tokio::time::sleep;
 
@@ -80,7 +79,7 @@ impl FaultInjector {
         };
         let checked = tokio::select! {
             biased;
-            never = self.keep_up_fault(fault, cluster, victim) => match never {},
+            never = self.keep_up_fault(fault, cluster, victim) => never,
             checked = check => checked,
         };
         cluster.links.heal();
@@ -93,7 +92,7 @@ impl FaultInjector {
         fault: LastingFault,
         cluster: &SimCluster,
         victim: &SimNode,
-    ) -> Infallible {
+    ) -> ! {
         let links = &cluster.links;
         let name = victim.name();
         let mut others: Vec<_> =

@@ -7,7 +7,7 @@ use bailiwick_core::placement::{VoterRule, choose_members};
 use bailiwick_proto::edge::operation::Action;
 use bailiwick_proto::v1;
 use http::Method;
-use rand::Rng as _;
+use rand::RngExt as _;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bailiwick_core::ids::NodeName;
 
 use bailiwick_testkit::network::LinkFaults;
-use rand::Rng as _;
+use rand::RngExt as _;
 
 use super::{FaultInjector, FaultKind, SimCluster};
 use crate::sim::wire::SimLinks;

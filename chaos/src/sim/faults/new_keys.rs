@@ -1,7 +1,7 @@
 //! An operator replaces a domain's receipt key, as `bailiwick cluster new-keys` does.
 
 use bailiwick_proto::edge::operation::Action;
-use rand::Rng as _;
+use rand::RngExt as _;
 
 use super::operations::{comes_true, give_order};
 use super::{FaultInjector, SimCluster, SimError, cut_off_domain};

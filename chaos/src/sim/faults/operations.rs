@@ -12,7 +12,7 @@ use bailiwick_node_users::crypto::{KeyRing as _, SecretKey};
 use bailiwick_proto::edge::TakeOver;
 use bailiwick_proto::edge::operation::Action;
 use openraft::async_runtime::WatchReceiver as _;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::seq::SliceRandom as _;
 use tokio::time::{Instant, sleep};
 

@@ -1,7 +1,7 @@
 //! Changes of the catalog, from all domains: items, SKUs, partial changes, rows and experiments. Also each domain's shop.
 
 use bailiwick_proto::routes::Operation as Route;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 

@@ -1,7 +1,7 @@
 //! The users of the pool. One name may live in several domains, and be a guest, an account, renamed and erased in any order.
 
 use bailiwick_proto::routes::Operation as Route;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bailiwick_proto::routes::Operation as Route;
 use bailiwick_testnode::APP;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 use tokio::time::sleep;

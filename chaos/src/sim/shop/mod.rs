@@ -21,7 +21,7 @@ use bailiwick_proto::routes::Operation as Route;
 use futures::future::join_all;
 use parking_lot::Mutex;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use serde_json::json;
 use tokio::sync::watch;
@@ -165,7 +165,7 @@ impl<H: ShopHost> Shop<H> {
         dice.set_stream(task as u64);
         let factor = if ShopTask::OF_STAFF.contains(&task) { STAFF_PAUSE_FACTOR } else { 1 };
         let earlier = self.record.lock().rounds.get(&task).copied().unwrap_or(0);
-        for count in 1.. {
+        for count in 1..u64::MAX {
             let round = earlier + count;
             self.record.lock().rounds.insert(task, round);
             // A round that gets no answer ends early.

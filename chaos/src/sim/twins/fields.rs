@@ -1,6 +1,6 @@
 //! The optional fields of a person's requests and imported lines, with the values that seeds draw.
 
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Map, Value, json};

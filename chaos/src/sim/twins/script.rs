@@ -1,7 +1,7 @@
 //! The steps of both worlds, drawn from the seed before either starts.
 
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 
 use super::catalog::{COMMON_ITEM, SECRET_ITEMS};

@@ -1,5 +1,6 @@
 //! Tests of the command against a router that gives prepared answers.
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use axum::extract::State;
@@ -65,7 +66,7 @@ async fn a_run_under_way_is_joined() {
         let joined = learn(code, failure(kind), statuses).await.unwrap();
         assert_eq!(joined.active.unwrap().sha256, "b");
         let refused = learn(code, failure(kind), vec![status("a", "done", "a")]).await;
-        assert!(matches!(refused, Err(LearnError::Client(_))), "{refused:?}");
+        assert_matches!(refused, Err(LearnError::Client(_)));
     }
 }
 

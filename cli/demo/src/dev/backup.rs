@@ -57,15 +57,13 @@ pub(super) fn save_keys(layout: &StateLayout, folder: &Path) -> Result<(), DevEr
 }
 
 /// Copies new keys, such as those of `cluster new-epoch`. Runs until it is cancelled.
-pub(super) async fn follow_keys(
-    layout: &StateLayout,
-    folder: Option<&PathBuf>,
-) -> std::convert::Infallible {
-    let Some(folder) = folder else { return std::future::pending().await };
+pub(super) async fn follow_keys(layout: &StateLayout, folder: Option<&PathBuf>) -> ! {
     loop {
         tokio::time::sleep(KEYS_INTERVAL).await;
-        // A folder that refuses shows in `status`.
-        let _ = save_keys(layout, folder);
+        if let Some(folder) = folder {
+            // A folder that refuses shows in `status`.
+            let _ = save_keys(layout, folder);
+        }
     }
 }
 

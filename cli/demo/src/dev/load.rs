@@ -324,6 +324,7 @@ async fn put_consent(
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::cell::Cell;
 
     use bailiwick_cli_client::{RawResponse, parse_response};
@@ -361,6 +362,6 @@ mod tests {
             1 => Err(ClientError::InvalidHeader { what: "token" }),
             _ => Ok(()),
         };
-        assert!(matches!(send_with_retries(send).await, Err(ClientError::InvalidHeader { .. })));
+        assert_matches!(send_with_retries(send).await, Err(ClientError::InvalidHeader { .. }));
     }
 }

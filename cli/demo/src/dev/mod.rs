@@ -98,7 +98,7 @@ async fn run_cluster(args: RunArgs, importer: FileImporter) -> Result<(), DevErr
     let served = tokio::select! {
         Err(error) = serving => Err(error),
         Err(error) = running.follow_switches(&plan, &switches) => Err(error),
-        never = backup::follow_keys(&layout, args.backup.as_ref()) => match never {},
+        never = backup::follow_keys(&layout, args.backup.as_ref()) => never,
         () = stop.cancelled() => Ok(()),
     };
     progress.finish_and_clear();

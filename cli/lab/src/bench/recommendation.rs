@@ -338,7 +338,7 @@ impl SlateRequest {
             consent: Consent::Granted,
             ..RequestFacts::anonymous(Service::General)
         };
-        let on = jiff::Zoned::now().date();
+        let on = jiff::ZonedDateTime::now().date();
         let input = DecisionInput { date: on, home: place(), location: place(), facts };
         let limited = v1::RecommendRequest { limit: Some(SLATE_LEN), ..Default::default() };
         let query = validate::validate_recommend_request(limited)

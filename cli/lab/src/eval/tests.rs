@@ -1,5 +1,6 @@
 //! Tests of whole evaluations, on a small split with users of two tastes.
 
+use std::assert_matches;
 use std::fmt::Write as _;
 use std::path::Path;
 
@@ -196,9 +197,9 @@ fn what_only_a_process_can_do_needs_no_cluster() {
 fn a_split_without_test_items_is_refused() {
     let directory = two_tastes();
     write(directory.path(), "test.tsv.gz", std::iter::empty());
-    assert!(matches!(run(&args(directory.path()), |_| ()), Err(EvalError::NoTestItems)));
+    assert_matches!(run(&args(directory.path()), |_| ()), Err(EvalError::NoTestItems));
     std::fs::remove_file(directory.path().join("train.tsv.gz")).unwrap();
-    assert!(matches!(run(&args(directory.path()), |_| ()), Err(EvalError::Data(_))));
+    assert_matches!(run(&args(directory.path()), |_| ()), Err(EvalError::Data(_)));
 }
 
 /// Without minimums nothing is lost. Slates reach the minimums, or report that they don't.
@@ -231,7 +232,7 @@ fn the_floors_cost_is_swept_and_plotted() {
         assert!(last.reached <= first.reached, "the knob moves what it is for: {sweep}");
     }
     let nowhere = EvalArgs { svg: Some(directory.path().join("no/f.svg")), ..args };
-    assert!(matches!(run_and_report(&nowhere), Err(EvalError::Svg { .. })));
+    assert_matches!(run_and_report(&nowhere), Err(EvalError::Svg { .. }));
 }
 
 /// If the split has ages, only adults are trained on and evaluated. Small groups are merged.
@@ -344,7 +345,7 @@ fn privacy_costs_and_is_plotted() {
     assert!(little.items_known < much.items_known, "{privacy}");
     assert!(much.ndcg_loss < 0.5, "{privacy}");
     let wrong = EvalArgs { epsilon: vec![0.0], ..args };
-    assert!(matches!(run(&wrong, |_| ()), Err(EvalError::Learning(_))));
+    assert_matches!(run(&wrong, |_| ()), Err(EvalError::Learning(_)));
 }
 
 /// The 95 % interval of a mean of n values with deviation 1 reaches about 1.96 / sqrt(n) to either side.

@@ -43,7 +43,7 @@ fn ask_for_approval() -> Result<(), ChangeError> {
     }
     eprint!("Approve this change? [y/N] ");
     let answer = io::stdin().lines().next().transpose()?.unwrap_or_default().to_lowercase();
-    matches!(answer.trim(), "y" | "yes").then_some(()).ok_or(ChangeError::Declined)
+    matches!(answer.trim(), "y" | "yes").ok_or(ChangeError::Declined)
 }
 
 fn find_signed_action(log: &v1::LawLog, id: &str) -> Option<StaffAction> {

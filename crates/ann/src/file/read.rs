@@ -306,7 +306,7 @@ impl FrozenIndex {
             VectorStorage::Exact(values) => {
                 let rows = MatrixView::new(space.dimensions, values);
                 let matches = self.graph.codes.has_codes_of(&self.graph.quantizer, rows);
-                matches.then_some(()).ok_or_else(|| file_error("its codes are of other vectors"))
+                matches.ok_or_else(|| file_error("its codes are of other vectors"))
             }
             VectorStorage::Residuals(_) => Ok(()),
         }

@@ -132,7 +132,7 @@ impl NeighborGraph {
 /// The bytes of each link of a node.
 fn link_slots(row: &mut [u8], narrow: bool) -> impl Iterator<Item = &mut [u8]> {
     let size = if narrow { LINE / NARROW } else { LINE / WIDE };
-    row.chunks_exact_mut(LINE).flat_map(move |line| line.chunks_exact_mut(size))
+    row.as_chunks_mut::<LINE>().0.iter_mut().flat_map(move |line| line.chunks_exact_mut(size))
 }
 
 /// The links of one node.
@@ -211,7 +211,7 @@ mod tests {
     fn a_table_that_leads_nowhere_is_refused() {
         let bytes = |links: &[u32]| {
             let mut line = vec![0_u8; LINE];
-            for (slot, link) in line.chunks_exact_mut(3).zip(links) {
+            for (slot, link) in line.as_chunks_mut::<3>().0.iter_mut().zip(links) {
                 slot.copy_from_slice(&link.to_le_bytes()[..3]);
             }
             AlignedTable::from(HugePageBuf::from_slice(&line).unwrap())

@@ -89,11 +89,9 @@ const LANES: usize = 32;
 #[inline(never)]
 fn lanes(a: &[f32], b: &[f32], term: impl Fn(f32, f32) -> f32) -> f32 {
     let mut sums = [0.0_f32; LANES];
-    let xs = a.chunks_exact(LANES);
-    let ys = b.chunks_exact(LANES);
-    let x_rest = xs.remainder();
-    let y_rest = ys.remainder();
-    for (x, y) in xs.zip(ys) {
+    let (xs, x_rest) = a.as_chunks::<LANES>();
+    let (ys, y_rest) = b.as_chunks::<LANES>();
+    for (x, y) in xs.iter().zip(ys) {
         for ((sum, &x), &y) in sums.iter_mut().zip(x).zip(y) {
             *sum += term(x, y);
         }

@@ -1,5 +1,6 @@
 //! Tests that an imported generation changes the speed of an index, and never its answers.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -175,10 +176,10 @@ fn what_does_not_fit_or_brings_nothing_leaves_the_index_as_it_was() {
     check(&|mapping| vec![Some(RowId::MAX); mapping.len()], ErrorKind::Broken);
     check(&|mapping| vec![None; mapping.len()], ErrorKind::Stale);
     let other = LiveIndex::new(space("m2"), options()).unwrap();
-    assert!(matches!(
+    assert_matches!(
         mine.import_generation(other, &[]).unwrap_err(),
         AnnError::SpaceMismatch { .. }
-    ));
+    );
     let (file, mapping) = opened(&path, &here, false);
     let tuned = file.ef();
     assert_ne!(tuned, mine.ef());

@@ -1,5 +1,7 @@
 //! Tests of edge cases: an empty index, an empty filter, more rows wanted than exist, and equal vectors.
 
+use std::assert_matches;
+
 use bailiwick_ann::{
     AnnError, Bitmap, Filter, IndexOptions, LiveIndex, Metric, RowId, SearchHit, SearchPlan,
     SearchRequest, VectorSpace,
@@ -99,10 +101,10 @@ fn a_query_that_cannot_be_compared_is_refused_alone_and_in_company() {
     {
         assert!(index.search(bad, 3, 8, Filter::All).is_err(), "{bad:?}");
         let batch = index.search_batch(&[&good, bad], 3, 8, Filter::All);
-        assert!(matches!(
+        assert_matches!(
             batch.unwrap_err(),
             AnnError::Value { .. } | AnnError::ZeroVector | AnnError::LengthMismatch { .. }
-        ));
+        );
         assert!(index.upsert(99, bad).is_err() && index.len() == 40);
     }
     assert!(index.search_batch(&[], 3, 8, Filter::All).unwrap().is_empty());

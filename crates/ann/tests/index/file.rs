@@ -1,5 +1,6 @@
 //! Tests that an index file is opened completely or not at all, whatever its bytes are.
 
+use std::assert_matches;
 use std::path::Path;
 
 use bailiwick_ann::{AnnError, Filter, IndexOptions, LiveIndex, Metric, VectorSpace};
@@ -58,14 +59,14 @@ fn only_the_expected_content_of_the_expected_space_is_opened() {
     assert_eq!(opened(&space(), None, u64::MAX).unwrap(), (9, 12));
     let refused = |outcome: Result<_, AnnError>| outcome.unwrap_err();
     let other = VectorSpace::new("m2", 3, Metric::L2).unwrap();
-    assert!(matches!(refused(opened(&other, None, u64::MAX)), AnnError::SpaceMismatch { .. }));
-    assert!(matches!(
+    assert_matches!(refused(opened(&other, None, u64::MAX)), AnnError::SpaceMismatch { .. });
+    assert_matches!(
         refused(opened(&space(), Some(&[0; 32]), u64::MAX)),
         AnnError::HashMismatch { .. }
-    ));
-    assert!(matches!(refused(opened(&space(), None, 100)), AnnError::Memory { .. }));
+    );
+    assert_matches!(refused(opened(&space(), None, 100)), AnnError::Memory { .. });
     let missing = LiveIndex::open(&folder.path().join("none"), &space(), options(), None);
-    assert!(matches!(missing.unwrap_err(), AnnError::Io { .. }));
+    assert_matches!(missing.unwrap_err(), AnnError::Io { .. });
 }
 
 /// The error for a file of a later version names the version. It does not say that the file is damaged.
@@ -76,7 +77,7 @@ fn a_file_of_another_version_is_refused_by_that_name() {
     let mut content = saved(&path);
     content[8] += 1;
     let error = open(&path, &content).unwrap_err();
-    assert!(matches!(&error, AnnError::File { why } if why.contains("version")), "{error}");
+    assert_matches!(&error, AnnError::File { why } if why.contains("version"));
 }
 
 /// An empty index has an empty table of links, although each node has room for some. The check once refused such a

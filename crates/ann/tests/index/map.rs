@@ -1,5 +1,6 @@
 //! Tests that a mapped index equals the saved one and can change like any other.
 
+use std::assert_matches;
 use std::fs::{File, OpenOptions};
 use std::io::{Seek, SeekFrom, Write};
 use std::path::Path;
@@ -84,7 +85,7 @@ fn a_flip_of_any_byte_is_noticed_and_in_the_hash_if_one_is_expected() {
             assert!(map(&path).is_err(), "flipped at {at}");
         } else {
             assert_eq!(answers(&map(&path).unwrap().index), expected);
-            assert!(matches!(expecting(&hash), Err(AnnError::HashMismatch { .. })));
+            assert_matches!(expecting(&hash), Err(AnnError::HashMismatch { .. }));
         }
         put(&mut file, at, whole[at]);
     }
@@ -122,18 +123,18 @@ fn what_is_not_wanted_is_refused_by_its_name() {
         LiveIndex::open_mapped(path, space, options, None).unwrap_err()
     };
     let other = VectorSpace::new("m2", 3, Metric::L2).unwrap();
-    assert!(matches!(refused(&path, &other, u64::MAX), AnnError::SpaceMismatch { .. }));
+    assert_matches!(refused(&path, &other, u64::MAX), AnnError::SpaceMismatch { .. });
     let other = space(Metric::Cosine);
-    assert!(matches!(refused(&path, &other, u64::MAX), AnnError::SpaceMismatch { .. }));
+    assert_matches!(refused(&path, &other, u64::MAX), AnnError::SpaceMismatch { .. });
     let none = folder.path().join("none");
-    assert!(matches!(refused(&none, &other, u64::MAX), AnnError::Io { .. }));
+    assert_matches!(refused(&none, &other, u64::MAX), AnnError::Io { .. });
     let mut later = whole.clone();
     later[8] += 1;
     std::fs::write(&none, later).unwrap();
     let error = refused(&none, &space(Metric::L2), u64::MAX);
-    assert!(matches!(&error, AnnError::File { why } if why.contains("version")), "{error}");
+    assert_matches!(&error, AnnError::File { why } if why.contains("version"));
     // The mapped index needs little memory of its own. The file itself does not count.
-    assert!(matches!(refused(&path, &space(Metric::L2), 70 * 5), AnnError::Memory { .. }));
+    assert_matches!(refused(&path, &space(Metric::L2), 70 * 5), AnnError::Memory { .. });
     let options = IndexOptions { memory_max: 1000, ..options(VectorPrecision::Exact) };
     assert!(whole.len() > 4000);
     assert!(LiveIndex::open(&path, &space(Metric::L2), options.clone(), None).is_err());
@@ -207,7 +208,7 @@ proptest! {
         let path = folder.path().join("index");
         let space = VectorSpace::new("m1", 8, metric).unwrap();
         let precision = if rounded { VectorPrecision::Rounded } else { VectorPrecision::Exact };
-        let vectors: Vec<&[f32]> = values.chunks_exact(8).collect();
+        let vectors: Vec<&[f32]> = values.chunks(8).collect();
         let index = LiveIndex::new(space.clone(), options(precision)).unwrap();
         for (row, at) in (0_u32..).zip(0..vectors.len()) {
             let at = if alike { at / 5 * 5 + at % 5 % 4 } else { at };

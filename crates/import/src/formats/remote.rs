@@ -78,6 +78,7 @@ impl Seek for BlockReader {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::path::Path;
 
     use super::*;
@@ -101,7 +102,7 @@ mod tests {
                 FilePreview::open(Path::new("orders"), FileContent::Events, &options)
             };
             assert!(open_file(1 << 20).is_ok());
-            assert!(matches!(open_file(1000), Err(ReadError::TooLarge { .. })));
+            assert_matches!(open_file(1000).err(), Some(ReadError::TooLarge { .. }));
         }
     }
 }

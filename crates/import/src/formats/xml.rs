@@ -194,8 +194,7 @@ impl XmlRecords {
                     }
                     let language = element.children.remove("xml:lang").and_then(|mut it| it.pop());
                     channel.extend(language.map(|tag| ("language".to_owned(), tag)));
-                    field_depth =
-                        Some(tokens.depth + 1).filter(|_| self.content == FileContent::Items);
+                    field_depth = (self.content == FileContent::Items).then_some(tokens.depth + 1);
                 }
                 (XmlToken::Start(mut element), Some(parent)) => {
                     element.is_inline =

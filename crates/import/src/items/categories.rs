@@ -74,7 +74,7 @@ impl ItemCategories {
 
 /// Joins the texts of a list as JSON or Python writes it: `['a', 'b']` or `[{'id': 1, 'name': 'a'}]`.
 fn unpack_list(cell: &str) -> Option<String> {
-    let mut rest = cell.strip_prefix('[')?.strip_suffix(']')?;
+    let mut rest = cell.strip_circumfix('[', ']')?;
     if !rest.contains(['"', '\'']) {
         return Some(rest.replace(',', "|"));
     }

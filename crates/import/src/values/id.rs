@@ -104,7 +104,7 @@ pub(crate) fn unwrap_id(cell: &str) -> Option<&str> {
     let cell = present_value(cell)?;
     let quoted = [("=\"", '"'), ("\"", '"'), ("'", '\'')]
         .iter()
-        .find_map(|(open, close)| cell.strip_prefix(open)?.strip_suffix(*close));
+        .find_map(|(open, close)| cell.strip_circumfix(open, *close));
     let marked =
         || cell.strip_prefix('\'').filter(|rest| rest.starts_with(|c: char| c.is_ascii_digit()));
     let id = present_value(quoted.or_else(marked).unwrap_or(cell))?;

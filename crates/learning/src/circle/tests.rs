@@ -2,6 +2,8 @@
 
 mod decoder;
 
+use std::assert_matches;
+
 use bailiwick_core::circles::LearningCircles;
 use bailiwick_core::policy::{PackFile, PackSet};
 
@@ -112,7 +114,7 @@ fn noise_widens_a_circle_only_within_the_bounds_of_the_pack_and_of_the_decoder()
     let allowed = widen(3.0, noise(3.0, 0.0));
     assert_eq!(names(&allowed), ["eu+us"]);
     for refused in [None, noise(3.1, 0.0), noise(3.0, 0.01)] {
-        assert!(matches!(widen(3.0, refused).refusals[0].1, CircleRefusal::OutOfReach { .. }));
+        assert_matches!(widen(3.0, refused).refusals[0].1, CircleRefusal::OutOfReach { .. });
     }
     assert_eq!(
         widen(100.0, noise(11.0, 0.0)).refusals[0].1,

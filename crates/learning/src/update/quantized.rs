@@ -67,7 +67,7 @@ impl QuantizationStep {
 
     /// The step for the next sum, if the largest value of the last one was `greatest` steps of 2^-36.
     pub(crate) fn from_previous_max(greatest: u64) -> Self {
-        let whole = i32::try_from(u64::BITS - greatest.leading_zeros()).unwrap_or_default();
+        let whole = i32::try_from(greatest.bit_width()).unwrap_or_default();
         Self::from_clamped_bits(
             31 + i32::from(LOCAL_FRACTION_BITS) - i32::from(Self::HEADROOM_BITS) - whole,
         )

@@ -1,5 +1,7 @@
 //! Each domain speaks only for itself.
 
+use std::assert_matches;
+
 use bailiwick_proto::store::control_record::Row;
 use bailiwick_proto::store::{PutDomain, RegisterNode};
 
@@ -208,7 +210,7 @@ fn a_domain_hosts_places_before_it_has_staff_and_gets_its_first_keys_later() {
     assert_refused(cluster.state("eu", host("US")), "belongs to domain us");
     cluster.state("eu", host("UK")).unwrap();
     assert!(cluster.answer_in("GB").ends_with("@eu") && !cluster.ledger.has_staff(&eu()));
-    assert!(matches!(cluster.state("eu", host("UK")), Err(LedgerRefusal::AlreadyStated)));
+    assert_matches!(cluster.state("eu", host("UK")), Err(LedgerRefusal::AlreadyStated));
 
     cluster.join("uk", &[]);
     let with_keys = DomainOwners { keys: vec![grant("ada", &StaffRole::ALL)], ..read("UK") };

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bailiwick_base::config_file::strip_byte_order_mark;
 use bailiwick_base::secret::{self, FileError};
+use bailiwick_base::tls::crypto_provider;
 use bailiwick_core::pinned::LocalDomain;
 use bailiwick_proto::edge::Credentials;
 use parking_lot::RwLock;
@@ -36,7 +37,7 @@ impl CertificateCell {
         chain: Vec<CertificateDer<'static>>,
         key: PrivateKeyDer<'static>,
     ) -> Result<Self, rustls::Error> {
-        let pair = CertifiedKey::from_der(chain, key, &rustls::crypto::ring::default_provider())?;
+        let pair = CertifiedKey::from_der(chain, key, &crypto_provider())?;
         Ok(Self(RwLock::new(Arc::new(pair))))
     }
 

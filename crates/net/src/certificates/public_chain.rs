@@ -3,9 +3,9 @@
 use std::sync::LazyLock;
 use std::time::Duration;
 
+use bailiwick_base::tls::crypto_provider;
 use bailiwick_core::ids::UnixMillis;
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, Error, RootCertStore};
@@ -62,7 +62,7 @@ fn find_path_problem(
         return None;
     }
     let now = UnixTime::since_unix_epoch(Duration::from_millis(now.0.unsigned_abs()));
-    let algorithms = default_provider().signature_verification_algorithms.all;
+    let algorithms = crypto_provider().signature_verification_algorithms.all;
     let verified = ParsedCertificate::try_from(leaf).and_then(|leaf| {
         verify_server_cert_signed_by_trust_anchor(&leaf, &roots, intermediates, now, algorithms)
     });

@@ -14,10 +14,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use bailiwick_base::secret::FileError;
+use bailiwick_base::tls::crypto_provider;
 use bailiwick_core::ids::UnixMillis;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
@@ -65,7 +65,7 @@ impl TlsCredentials {
     /// [`rustls::Error`] if the key can't sign.
     pub fn sign_document(&self, html: &str, now: UnixMillis) -> Result<String, rustls::Error> {
         let pair = self.cell.current();
-        let schemes = default_provider().signature_verification_algorithms.supported_schemes();
+        let schemes = crypto_provider().signature_verification_algorithms.supported_schemes();
         let signer = pair.key.choose_scheme(&schemes);
         let signer = signer.ok_or_else(|| rustls::Error::General("unknown kind of key".into()))?;
         let chain = pair.cert.iter().map(|der| BASE64.encode(der)).collect::<Vec<_>>().join("\n");
@@ -102,7 +102,7 @@ impl<'a> SignedDocument<'a> {
         let (_, parsed) = X509Certificate::from_der(certificate).ok()?;
         let key = &parsed.public_key().subject_public_key.data;
         let message = [MESSAGE_PREFIX, self.covered].concat();
-        let mut algorithms = default_provider().signature_verification_algorithms.all.iter();
+        let mut algorithms = crypto_provider().signature_verification_algorithms.all.iter();
         algorithms
             .find(|it| it.verify_signature(key, message.as_bytes(), &self.signature).is_ok())?;
         ProcessIdentity::from_certificate(certificate).ok()

@@ -1,5 +1,6 @@
 //! Certificates are issued, change under a running process, and are revoked.
 
+use std::assert_matches;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -249,6 +250,6 @@ fn only_a_node_under_the_readers_root_signs_a_document() {
     let expired = sign_page(&domain, "node/one", now.plus_ms(7 * DAY_MS));
     for file in [foreign, both, of_router, expired] {
         let refusal = verify_documents(&file, &roots[..1]).unwrap_err();
-        assert!(matches!(refusal, DocumentError::Untrusted(_)), "{refusal}");
+        assert_matches!(refusal, DocumentError::Untrusted(_));
     }
 }

@@ -62,6 +62,8 @@ impl HandshakePlaces {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -82,6 +84,6 @@ mod tests {
         assert_eq!(count(stranger, true), 4);
         assert_eq!(count(peer, true), 2);
         drop(taken);
-        assert!(matches!(places.request(stranger, false), HandshakeAnswer::Begin(_)));
+        assert_matches!(places.request(stranger, false), HandshakeAnswer::Begin(_));
     }
 }

@@ -1,6 +1,5 @@
 //! Tests from `pki init` to a gRPC call: a server accepts only the peers that it expects.
 
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
@@ -157,7 +156,7 @@ async fn serve(
             .header("content-type", "application/grpc")
             .header("grpc-status", "0")
             .header("peer", peer);
-        Ok::<_, Infallible>(answer.body(Body::empty()).unwrap())
+        Ok::<_, !>(answer.body(Body::empty()).unwrap())
     });
     let server = tonic::transport::Server::builder();
     let stop = tasks.cancellation_token().cancelled_owned();

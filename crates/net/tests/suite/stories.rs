@@ -1,5 +1,6 @@
 //! The tests of the suite. Each runs on both test networks.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -149,10 +150,7 @@ pub async fn a_stream_that_is_cut_never_ends_in_order(world: impl World) {
     drop(tx);
     // The handler notices the cut and cuts its own half as well.
     let ended = rx.recv().await.unwrap_err();
-    assert!(
-        matches!(ended, StreamError::Disconnected { lost: Disconnect::StreamCut, .. }),
-        "{ended}"
-    );
+    assert_matches!(ended, StreamError::Disconnected { lost: Disconnect::StreamCut, .. });
 }
 
 pub async fn bulk_takes_a_connection_of_its_own(world: impl World) {
@@ -234,10 +232,10 @@ pub async fn an_absent_peer_is_refused_at_once_while_it_is_too_early(world: impl
     let (transport, addr) = world.transport(&own, "eu", None).await;
     transport.close(Duration::ZERO).await;
     a.mesh.peer_directory().set_node(&own.node_id(), addr);
-    assert!(matches!(
-        a.mesh.get_or_dial(&own.node_id()).await,
-        Err(ConnectError::Unreachable { .. })
-    ));
+    assert_matches!(
+        a.mesh.get_or_dial(&own.node_id()).await.err(),
+        Some(ConnectError::Unreachable { .. })
+    );
     let dials = a.metric("net_dials_total");
     for _ in 0..100 {
         assert!(a.mesh.get_or_dial(&own.node_id()).await.is_err());
@@ -304,7 +302,7 @@ pub async fn a_pinned_group_is_not_sent_abroad(world: impl World) {
     // users-eu-0 is pinned to eu. The eu node must not send anything for the group to the us node.
     let back = eu.link(&us).await;
     let called = back.call(users_eu(ECHO), &frame("x"), LONG).await.unwrap_err();
-    assert!(matches!(called, CallError::Placement(_)), "{called}");
+    assert_matches!(called, CallError::Placement(_));
     assert!(called.is_unsent());
     assert!(foreign(&back).open_stream(users_eu(ECHO)).await.is_err());
     assert!(foreign(&back).open_bulk_stream(users_eu(ECHO)).await.is_err());
@@ -357,7 +355,7 @@ pub async fn a_call_of_one_domain_neither_leaves_it_nor_enters_it(world: impl Wo
     let abroad = us.link(&eu).await;
     let request = ErasureRequest::default();
     let unsent = us.mesh.call::<rpc::ErasureStatus>(&name("eu-1"), &request, LONG).await;
-    assert!(matches!(unsent, Err(CallError::Pin(_))), "{unsent:?}");
+    assert_matches!(unsent, Err(CallError::Pin(_)));
 
     let target = RpcTarget::without_group(RpcMethod::ErasureStatus);
     let refused = abroad.call(target, &frame(""), LONG).await.unwrap_err();
@@ -413,8 +411,8 @@ pub async fn a_pinned_value_goes_only_where_it_was_cleared_for(world: impl World
     let stray = Pinned::new("us".parse().unwrap(), b"profile".to_vec());
     let elsewhere = || clear_for_peer(&stray, &PeerDomain::new("us".parse().unwrap())).unwrap();
     let refused = link.call_pinned(users_eu(ECHO), elsewhere(), LONG).await.unwrap_err();
-    assert!(matches!(refused, CallError::Pin(_)), "{refused}");
-    assert!(matches!(tx.send_pinned(elsewhere()).await, Err(StreamError::Pin(_))));
+    assert_matches!(refused, CallError::Pin(_));
+    assert_matches!(tx.send_pinned(elsewhere()).await, Err(StreamError::Pin(_)));
     assert_eq!(a.metric("net_pins_refused_total"), 2);
 }
 

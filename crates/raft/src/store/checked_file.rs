@@ -43,6 +43,8 @@ pub fn read_checked(path: &Path) -> Result<Option<Vec<u8>>, StoreError> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -58,9 +60,9 @@ mod tests {
             let mut bad = good.clone();
             bad[at] ^= 1;
             fs::write(&path, &bad).unwrap();
-            assert!(matches!(read_checked(&path), Err(StoreError::Damaged { .. })), "flip at {at}");
+            assert_matches!(read_checked(&path), Err(StoreError::Damaged { .. }), "flip at {at}");
             fs::write(&path, &good[..at]).unwrap();
-            assert!(matches!(read_checked(&path), Err(StoreError::Damaged { .. })), "cut at {at}");
+            assert_matches!(read_checked(&path), Err(StoreError::Damaged { .. }), "cut at {at}");
         }
     }
 }

@@ -324,6 +324,8 @@ fn check_meta(
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn open(path: &Path, cluster: &str, node: &str) -> Result<DataDir, DataDirError> {
@@ -337,14 +339,14 @@ mod tests {
         let raft_id = first.raft_id();
         let id = first.id();
         assert!(raft_id > 0 && raft_id < NODE_RAFT_ID_BOUND);
-        assert!(matches!(open(dir.path(), "c1", "eu-1"), Err(DataDirError::InUse { .. })));
+        assert_matches!(open(dir.path(), "c1", "eu-1"), Err(DataDirError::InUse { .. }));
         drop(first);
         let again = open(dir.path(), "c1", "eu-1").unwrap();
         assert_eq!((again.raft_id(), again.id()), (raft_id, id));
         drop(again);
         for (cluster, node) in [("c2", "eu-1"), ("c1", "eu-2")] {
             let error = open(dir.path(), cluster, node).unwrap_err();
-            assert!(matches!(error, DataDirError::WrongOwner { .. }), "{error}");
+            assert_matches!(error, DataDirError::WrongOwner { .. });
         }
     }
 
@@ -357,13 +359,13 @@ mod tests {
         let mut form = MetaForm::decode(body.as_slice()).unwrap();
         form.version += 1;
         write_checked(&meta, &form.encode_to_vec()).unwrap();
-        assert!(matches!(
+        assert_matches!(
             open(dir.path(), "c1", "eu-1"),
             Err(DataDirError::NewerVersion { found: 2, .. })
-        ));
+        );
         fs::remove_file(&meta).unwrap();
         fs::create_dir(dir.path().join("log")).unwrap();
-        assert!(matches!(open(dir.path(), "c1", "eu-1"), Err(DataDirError::MissingMeta { .. })));
+        assert_matches!(open(dir.path(), "c1", "eu-1"), Err(DataDirError::MissingMeta { .. }));
     }
 
     /// Creates a directory with a member's entries and two others. Returns the member's Raft id.

@@ -267,6 +267,8 @@ fn find_magic(bytes: &[u8], from: usize) -> Option<usize> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn group() -> Arc<str> {
@@ -298,19 +300,21 @@ mod tests {
             assert_eq!(length, out.len());
             let whole = ParsedFrame::Whole { record, length, synced: 11 };
             assert_eq!(decode(Bytes::from(out.clone()), 5), whole);
-            assert!(
-                matches!(decode(Bytes::from(out.clone()), 6), ParsedFrame::Damaged { .. }),
+            assert_matches!(
+                decode(Bytes::from(out.clone()), 6),
+                ParsedFrame::Damaged { .. },
                 "other salt"
             );
             for at in 0..out.len() {
                 let mut bad = out.clone();
                 bad[at] ^= 0x40;
-                assert!(
-                    matches!(decode(Bytes::from(bad), 5), ParsedFrame::Damaged { .. }),
+                assert_matches!(
+                    decode(Bytes::from(bad), 5),
+                    ParsedFrame::Damaged { .. },
                     "flip at {at}"
                 );
                 let cut = Bytes::copy_from_slice(&out[..at]);
-                assert!(matches!(decode(cut, 5), ParsedFrame::Damaged { .. }), "cut at {at}");
+                assert_matches!(decode(cut, 5), ParsedFrame::Damaged { .. }, "cut at {at}");
             }
         }
     }

@@ -42,7 +42,7 @@ pub(crate) fn segment_path(directory: &Path, number: u64) -> PathBuf {
 /// Returns the number of a segment file, or `None` for another file.
 pub(crate) fn parse_segment_number(path: &Path) -> Option<u64> {
     let name = path.file_name()?.to_str()?;
-    name.strip_prefix("seg-")?.strip_suffix(".log")?.parse().ok()
+    name.strip_circumfix("seg-", ".log")?.parse().ok()
 }
 
 fn encode_header(number: u64, id: &DirectoryId, salt: u32) -> Vec<u8> {

@@ -1,5 +1,6 @@
 //! Tests of a group's applied state: it is rebuilt whenever a check fails, and it is equal on every replica.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
@@ -155,7 +156,7 @@ async fn a_state_that_log_and_snapshot_cannot_rebuild_must_be_fetched() {
     fs::remove_dir_all(scratch.path().join("state")).unwrap();
     fs::remove_dir_all(scratch.path().join("snapshots")).unwrap();
     let error = Node::try_open(scratch.path()).map(|_| ()).unwrap_err();
-    assert!(matches!(error, GroupOpenError::MustFetch { have: 0, purged: 900, .. }), "{error}");
+    assert_matches!(error, GroupOpenError::MustFetch { have: 0, purged: 900, .. });
 }
 
 /// A member without its log could vote again in a term in which it has voted.
@@ -165,7 +166,7 @@ async fn a_state_without_any_log_must_be_fetched() {
     a_past(scratch.path()).await;
     fs::remove_dir_all(scratch.path().join("log")).unwrap();
     let error = Node::try_open(scratch.path()).map(|_| ()).unwrap_err();
-    assert!(matches!(error, GroupOpenError::LogLost { have: 1250, .. }), "{error}");
+    assert_matches!(error, GroupOpenError::LogLost { have: 1250, .. });
     assert!(error.is_member_lost());
 }
 

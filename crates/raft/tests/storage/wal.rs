@@ -1,6 +1,7 @@
 //! Tests of the write-ahead log on a simulated disk. It behaves like a map, and acknowledged records survive a power
 //! cut at any moment.
 
+use std::assert_matches;
 use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
@@ -246,7 +247,7 @@ fn after_a_clean_close_even_the_last_record_is_known_to_be_damaged() {
     let mut bad = disk.file_bytes(&segment_path(1)).unwrap();
     bad[end - 1] ^= 1;
     disk.set_file_bytes(&segment_path(1), &bad);
-    assert!(matches!(open(&disk), Err(LogError::Corrupt { .. })));
+    assert_matches!(open(&disk), Err(LogError::Corrupt { .. }));
 }
 
 #[test]
@@ -262,7 +263,7 @@ fn after_a_failed_sync_nothing_is_ever_written_again() {
     let calls = disk.call_count();
     for _ in 0..3 {
         let error = heard(|done| log.append(&group, vec![entry(1, 3, 9)], done)).unwrap_err();
-        assert!(matches!(error, LogError::Poisoned(_)), "{error}");
+        assert_matches!(error, LogError::Poisoned(_));
         assert!(
             log.read(GROUPS[0], 0..9, 99).is_err() && log.save_committed(&group, None).is_err()
         );
@@ -279,7 +280,7 @@ fn a_full_and_a_read_only_disk_are_named_as_such() {
         let error = heard(|done| log.append(&GROUPS[0].into(), vec![entry(1, 1, 9)], done));
         let error = error.unwrap_err();
         let LogError::Poisoned(first) = &error else { panic!("{error}") };
-        assert!(matches!(&**first, LogError::Io { source, .. } if source.kind() == kind));
+        assert_matches!(&**first, LogError::Io { source, .. } if source.kind() == kind);
         assert!(error.to_string().contains("seg-0000000001.log"), "{error}");
     }
 }
@@ -353,7 +354,7 @@ fn an_append_that_leaves_a_gap_changes_nothing() {
     for wrong in [vec![entry(1, 7, 1)], vec![entry(1, 5, 1)], vec![entry(1, 6, 1), entry(1, 8, 1)]]
     {
         let error = heard(|done| log.append(&group, wrong.clone(), done)).unwrap_err();
-        assert!(matches!(error, LogError::NotConsecutive { .. }), "{error}");
+        assert_matches!(error, LogError::NotConsecutive { .. });
         assert_eq!(log.last_position(GROUPS[0]).unwrap().unwrap().index, 5);
     }
 }

@@ -191,12 +191,12 @@ impl MessageGate {
 
     fn check_stated_key(&self, statement: &DomainStatement) -> Result<(), CommandFault> {
         let is_true = brings_no_false_key(&self.trust.current(), statement);
-        is_true.then_some(()).ok_or_else(|| CommandFault::false_key(&statement.domain))
+        is_true.ok_or_else(|| CommandFault::false_key(&statement.domain))
     }
 
     fn check_key(&self, domain: &str, key: &[u8]) -> Result<(), CommandFault> {
         let is_trusted = is_domain_key(&self.trust.current(), domain, key);
-        is_trusted.then_some(()).ok_or_else(|| CommandFault::false_key(domain))
+        is_trusted.ok_or_else(|| CommandFault::false_key(domain))
     }
 
     /// Checks that a command is the sender's to propose.

@@ -37,7 +37,7 @@ pub fn check_control_proposal(
     };
     let only_itself = |node: &RegisterNode| {
         let same = NodeRecord::from_proto(node).is_some_and(|record| record.site == *site);
-        same.then_some(()).ok_or_else(|| format!("{} may register only itself", site.name))
+        same.ok_or_else(|| format!("{} may register only itself", site.name))
     };
     match &ControlCommand::decode(command).map_err(|error| error.to_string())?.change {
         Some(Command::Statement(statement)) => {

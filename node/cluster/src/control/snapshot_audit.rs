@@ -47,7 +47,7 @@ impl SnapshotAudit {
 
     pub(crate) fn finish(self) -> Result<(), String> {
         let message = "its ledger does not continue this node's";
-        self.rebuilt.extends(&self.own_head).then_some(()).ok_or_else(|| message.into())
+        self.rebuilt.extends(&self.own_head).ok_or_else(|| message.into())
     }
 }
 

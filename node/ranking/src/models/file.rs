@@ -215,11 +215,8 @@ impl<'a> ModelFileReader<'a> {
 
     fn read_matrix(&mut self, rows: usize, columns: usize) -> Result<Matrix, ModelFileError> {
         let bytes = rows.saturating_mul(columns).saturating_mul(VALUE_BYTES);
-        let values = self.read_bytes(bytes)?.chunks_exact(VALUE_BYTES).map(|value| {
-            let mut bytes = [0; VALUE_BYTES];
-            bytes.copy_from_slice(value);
-            f32::from_le_bytes(bytes)
-        });
+        let (values, _) = self.read_bytes(bytes)?.as_chunks::<VALUE_BYTES>();
+        let values = values.iter().copied().map(f32::from_le_bytes);
         Ok(Matrix::new(rows, columns, values.collect())?)
     }
 }

@@ -1,5 +1,7 @@
 //! Tests of model files, the vector index and the shared copies of a model.
 
+use std::assert_matches;
+
 use bailiwick_core::hash::sha256_of;
 use bailiwick_core::ids::ItemId;
 use bailiwick_learning::{EmbeddingModel, ItemNumbering, Matrix};
@@ -73,7 +75,7 @@ fn a_model_with_a_spectral_part_is_served_without_it() {
 #[test]
 fn a_model_of_a_newer_build_and_one_with_too_few_dimensions_are_refused() {
     let newer = resealed(small(1).encode(), |bytes| bytes[8] = 9);
-    assert!(matches!(ModelFile::decode(&newer), Err(ModelFileError::Newer { found: 9 })));
+    assert_matches!(ModelFile::decode(&newer), Err(ModelFileError::Newer { found: 9 }));
     let wide = resealed(small(1).encode(), |bytes| bytes[SPLIT_AT] = 9);
     assert!(ModelFile::decode(&wide).is_err(), "a first part of more values than there are");
 }

@@ -8,7 +8,7 @@ use bailiwick_core::ids::DomainId;
 use bailiwick_learning::QuantizedUpdate;
 use bailiwick_node_users::crypto::SecretKey;
 use rand_chacha::ChaCha20Rng;
-use rand_chacha::rand_core::{RngCore as _, SeedableRng as _};
+use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 
 use crate::learning::{AggregationError, MaskedUpdate};
 
@@ -108,5 +108,20 @@ fn mask_numbers(numbers: &mut [u64], stream: &mut ChaCha20Rng, adds: bool) {
     for number in numbers {
         let mask = stream.next_u64();
         *number = number.wrapping_add(if adds { mask } else { mask.wrapping_neg() });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Masks only cancel out if domains on different releases draw the same stream.
+    #[test]
+    fn masks_are_the_key_stream_of_rfc_8439() {
+        let (mut words, mut numbers) = ([0; 2], [0]);
+        mask_words(&mut words, &mut ChaCha20Rng::from_seed([0; 32]), true);
+        mask_numbers(&mut numbers, &mut ChaCha20Rng::from_seed([0; 32]), true);
+        assert_eq!(words, [0xade0_b876, 0x903d_f1a0]);
+        assert_eq!(numbers, [0x903d_f1a0_ade0_b876]);
     }
 }

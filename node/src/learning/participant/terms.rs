@@ -6,6 +6,8 @@ use bailiwick_learning::{
 };
 use bailiwick_proto::store::{LearningOptions, LearningRun};
 use rand::SeedableRng as _;
+use rand::rand_core::UnwrapErr;
+use rand::rngs::SysRng;
 use rand_chacha::ChaCha20Rng;
 use rand_distr::{Distribution as _, StandardNormal};
 
@@ -120,6 +122,6 @@ impl PrivacyTerms {
 
 /// Draws from the standard normal distribution. No party can predict the draws.
 fn normal_sampler() -> impl FnMut() -> f64 {
-    let mut random = ChaCha20Rng::from_os_rng();
+    let mut random = ChaCha20Rng::from_rng(&mut UnwrapErr(SysRng));
     move || StandardNormal.sample(&mut random)
 }

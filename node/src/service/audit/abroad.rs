@@ -176,6 +176,8 @@ impl AuditService {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -183,11 +185,11 @@ mod tests {
         let answer = |has_trace| ("us-1".to_owned(), Some(ProbeSearchAnswer { has_trace }));
         let silent = || ("us-2".to_owned(), None);
         judge_answers(vec![answer(false)]).unwrap();
-        assert!(matches!(
+        assert_matches!(
             judge_answers(vec![silent(), answer(false)]),
             Err(CheckError::Incomplete(_))
-        ));
-        assert!(matches!(judge_answers(vec![silent(), answer(true)]), Err(CheckError::Failed(_))));
+        );
+        assert_matches!(judge_answers(vec![silent(), answer(true)]), Err(CheckError::Failed(_)));
     }
 
     #[test]

@@ -182,6 +182,8 @@ impl AuditService {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -194,7 +196,7 @@ mod tests {
             v1::LogAudit { skipped: 1, ..clean.clone() },
             v1::LogAudit { missing_nodes: vec!["eu-west-1".into()], ..clean },
         ] {
-            assert!(matches!(judge_page(&page, "replay"), Err(CheckError::Incomplete(_))));
+            assert_matches!(judge_page(&page, "replay"), Err(CheckError::Incomplete(_)));
         }
     }
 }

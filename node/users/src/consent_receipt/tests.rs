@@ -1,5 +1,7 @@
 //! Tests of receipts: what they grant, what they restrict, and who may sign them.
 
+use std::assert_matches;
+
 use super::*;
 use crate::PrivacyChoices;
 use crate::crypto::keys::receipt_public_key;
@@ -120,11 +122,11 @@ fn only_home_speaks_for_a_person_and_only_to_their_app() {
     assert_eq!(refused(issue(signer("eu", 1), "alice", "x")), ReceiptError::WrongAudience);
     // A valid receipt of another domain. That domain's nodes can't grant for the users of this one.
     let abroad = refused(issue(signer("us", 2), "alice", "app"));
-    assert!(matches!(abroad, ReceiptError::WrongHome { .. }), "{abroad}");
+    assert_matches!(abroad, ReceiptError::WrongHome { .. });
     // A key of another domain under the home's name.
     assert_eq!(refused(issue(signer("eu", 2), "alice", "app")), ReceiptError::InvalidSignature);
     let unknown = refused(issue(signer("in", 1), "alice", "app"));
-    assert!(matches!(unknown, ReceiptError::UnknownDomain { .. }), "{unknown}");
+    assert_matches!(unknown, ReceiptError::UnknownDomain { .. });
 }
 
 /// A receipt names the first 256 characters of an audience. The app whose audience is longer can use it all the same.

@@ -86,7 +86,7 @@ impl KekRing {
         let mut epochs = self.epochs.write();
         let is_same =
             epochs.entry(epoch).or_insert_with(|| new.clone()).check_value == new.check_value;
-        is_same.then_some(()).ok_or(SealError::WrongEpochKey { epoch })
+        is_same.ok_or(SealError::WrongEpochKey { epoch })
     }
 
     /// Wraps under `epoch` from now on.

@@ -175,6 +175,8 @@ fn write_new_key(path: &Path, bytes: &[u8; 32]) -> Result<(), SealError> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::super::epochs::KeyRing as _;
     use super::*;
 
@@ -232,7 +234,7 @@ mod tests {
         std::os::unix::fs::symlink(&inside, &link).unwrap();
         for keys in [&inside, &link] {
             let error = open_domain_keys(keys, &root.join("data")).unwrap_err();
-            assert!(matches!(error, SealError::KeysInsideData { .. }), "{error}");
+            assert_matches!(error, SealError::KeysInsideData { .. });
         }
     }
 

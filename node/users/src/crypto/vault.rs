@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use bailiwick_auth::{begin_safe_client, parse_safe_url};
+use bailiwick_auth::{client_builder_for, parse_safe_url};
 use bailiwick_base::secret;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -38,8 +38,9 @@ pub struct VaultTransit {
 
 /// Returns a client for one call. It reads the system's trusted certificates, which must not hold up requests.
 async fn http_client(address: &str) -> Option<reqwest::Client> {
-    let builder = begin_safe_client(address).timeout(CALL_TIMEOUT);
-    tokio::task::spawn_blocking(|| builder.build().ok()).await.ok().flatten()
+    let address = address.to_owned();
+    let build = move || client_builder_for(&address).timeout(CALL_TIMEOUT).build().ok();
+    tokio::task::spawn_blocking(build).await.ok().flatten()
 }
 
 /// Returns Vault's own reason for a refusal, or else the usual ones.

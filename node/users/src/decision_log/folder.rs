@@ -33,8 +33,9 @@ impl LogFileName {
         let mut parts = path.rsplit('/').next()?.split('.');
         let day = parts.next()?.parse::<Date>().ok()?;
         let number = parts.next()?.parse::<i64>().ok()?;
-        let midnight =
-            UnixMillis(day.to_zoned(jiff::tz::TimeZone::UTC).ok()?.timestamp().as_millisecond());
+        let midnight = UnixMillis(
+            day.to_zoned_datetime(jiff::tz::TimeZone::UTC).ok()?.timestamp().as_millisecond(),
+        );
         let log_days = parts.next()?.parse().ok();
         Some(Self { log_days, began: midnight.plus_ms(log_days.map_or(0, |_| number)) })
     }

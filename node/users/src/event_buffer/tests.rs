@@ -1,5 +1,6 @@
 //! Tests of events that wait for their group.
 
+use std::assert_matches;
 use std::cell::RefCell;
 
 use bailiwick_core::pinned::LocalDomain;
@@ -221,7 +222,7 @@ async fn a_file_that_can_not_be_read_is_reported_and_holds_up_no_other() {
     let taken =
         |_| -> BoxFuture<'static, _> { Box::pin(std::future::ready(DeliveryOutcome::Delivered)) };
     let flushed = story.buffer.flush_batches(NOW, |_| Some(test_cipher(GROUP)), taken).await;
-    assert!(matches!(flushed, Err(BufferError::Io { what: "read", .. })), "{flushed:?}");
+    assert_matches!(flushed, Err(BufferError::Io { what: "read", .. }));
     assert_eq!(story.buffer.usage().batches, 1, "the other one is delivered");
 }
 
@@ -244,7 +245,7 @@ fn the_bounds_refuse_and_leave_nothing() {
     let story = Story::within(BufferBounds { batches_max: 1, ..BufferBounds::default() });
     story.put(GROUP, "a", NOW);
     let refused = story.buffer.store_batch(&test_cipher(GROUP), &batch("b", NOW)).unwrap_err();
-    assert!(matches!(refused, BufferError::Full { batches: 1, .. }), "{refused}");
+    assert_matches!(refused, BufferError::Full { batches: 1, .. });
     assert_eq!(story.files().len(), 1);
     let story = Story::within(BufferBounds { bytes_max: 10, ..BufferBounds::default() });
     assert!(story.buffer.store_batch(&test_cipher(GROUP), &batch("b", NOW)).is_err());

@@ -77,7 +77,7 @@ fn record_to_tally(row: TallyRecord) -> Tally {
     let mut further = row.further_counts.chunks(FURTHER_KINDS);
     let mut feedback = row.feedback_counts.chunks(FEEDBACK_KINDS);
     let mut buckets = Vec::new();
-    for first in row.counts.chunks_exact(TallyKind::FIRST_KINDS) {
+    for first in row.counts.as_chunks::<{ TallyKind::FIRST_KINDS }>().0 {
         let further = further.next().unwrap_or(&[0; FURTHER_KINDS]);
         let feedback = feedback.next().unwrap_or_default();
         buckets.push(numbers_to_counts(first.iter().chain(further).chain(feedback)));

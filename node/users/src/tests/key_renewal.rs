@@ -1,5 +1,7 @@
 //! A new epoch gives each user a new data key, while reads and writes go on.
 
+use std::assert_matches;
+
 use bailiwick_proto::store::{BucketRecord, Expire, KeyRenewal};
 use bailiwick_testseed::SeededBytes;
 
@@ -70,7 +72,7 @@ fn the_stolen_keys_open_no_row_and_the_user_notices_nothing() {
     for row in replica.all_records() {
         let opened = replica.cipher.open_record::<BucketRecord>(&stolen, &row.key, &row.value);
         if UsersRecordKind::from_key(&row.key).unwrap().is_sealed_for_user() {
-            assert!(matches!(opened, Err(SealError::DecryptionFailed { .. })), "{:?}", row.key);
+            assert_matches!(opened, Err(SealError::DecryptionFailed { .. }), "{:?}", row.key);
         }
     }
     let thief = cipher_with_epochs("users-eu-0", &[(1, 1)]);

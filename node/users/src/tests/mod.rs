@@ -1,5 +1,6 @@
 //! Tests of a users group: stored data, races between commands, and personal data that must not be readable.
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use bailiwick_core::error_kind::ErrorKind;
@@ -270,7 +271,7 @@ fn another_persons_row_does_not_open() {
     let wrapped = RecordCipher::decode_wrapped_key(&key).unwrap();
     assert!(replica.cipher.unwrap_data_key(&alice, &wrapped).is_ok());
     let moved = replica.cipher.unwrap_data_key(&bob, &wrapped).unwrap_err();
-    assert!(matches!(moved, SealError::DecryptionFailed { .. }), "{moved}");
+    assert_matches!(moved, SealError::DecryptionFailed { .. });
     // Within alice's records, a bucket does not open as another record.
     let data_key = replica.cipher.unwrap_data_key(&alice, &wrapped).unwrap();
     let bucket = records::bucket::bucket_key(&alice, u64::MAX);

@@ -147,8 +147,7 @@ fn describe_responses(operation: Operation, schemas: &mut SchemaGenerator) -> Va
 }
 
 fn describe_parameters(operation: Operation) -> Vec<Value> {
-    let variable =
-        operation.path().split('/').filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'));
+    let variable = operation.path().split('/').filter_map(|part| part.strip_circumfix('{', '}'));
     let query = operation.query_parameters().iter().map(|name| (*name, "query"));
     let is_for_user = matches!(
         operation,

@@ -8,7 +8,7 @@ use std::{env, panic};
 
 use parking_lot::Mutex;
 use rand_chacha::ChaCha8Rng;
-use rand_chacha::rand_core::{RngCore as _, SeedableRng as _};
+use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 
 const SEED_VARIABLE: &str = "BAILIWICK_TESTS_SEED";
 const DEFAULT_SEED: u64 = 1;

@@ -6,7 +6,6 @@ pub(super) mod processes;
 mod switches;
 pub(super) mod wait;
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -61,7 +60,7 @@ impl RunningCluster {
         &mut self,
         plan: &ClusterPlan,
         switches: &RegionSwitches,
-    ) -> Result<Infallible, DevError> {
+    ) -> Result<!, DevError> {
         loop {
             let change = tokio::select! {
                 change = switches.wait_for_change() => change,

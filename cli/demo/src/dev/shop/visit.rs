@@ -29,7 +29,7 @@ pub(super) struct ShopVisit<'a> {
 }
 
 fn read_today() -> Date {
-    Timestamp::now().to_zoned(TimeZone::UTC).date()
+    Timestamp::now().to_zoned_datetime(TimeZone::UTC).date()
 }
 
 impl<'a> ShopVisit<'a> {

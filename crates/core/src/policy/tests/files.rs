@@ -1,5 +1,7 @@
 //! Tests of single files of schema 2.
 
+use std::assert_matches;
+
 use super::*;
 
 const EU: &str = include_str!("../../../../../deploy/policies/EU.toml");
@@ -23,10 +25,8 @@ fn a_fault_is_told_with_its_place_and_its_mend() {
         ("status = \"differs\"", "", 19, "is missing"),
     ] {
         let errors = PackFile::parse(&edit_text(EU, &[(from, to)])).unwrap_err();
-        assert!(
-            matches!(&errors.0[..], [error] if error.line == line && error.message.contains(message)),
-            "{to}: {errors}"
-        );
+        assert_matches!(&errors.0[..], [error] if error.line == line && error.message.contains(message),
+            "{to}: {errors}");
     }
 }
 

@@ -1,5 +1,6 @@
 //! Tests of whole runs: their sums, their tests on held-out items, and their end.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 
 use bailiwick_core::rng::CounterRng;
@@ -195,11 +196,11 @@ fn a_sum_of_a_task_that_cannot_be_is_refused() {
     let valid = sum_updates(&domains, &round, &training.model_for_round()).unwrap();
     let mut greater = valid.clone();
     greater.add_counts(9000, 0, 0.0);
-    assert!(matches!(training.apply_update(&greater), Err(LearningError::BoundExceeded { .. })));
-    assert!(matches!(
+    assert_matches!(training.apply_update(&greater), Err(LearningError::BoundExceeded { .. }));
+    assert_matches!(
         training.apply_update(&DomainUpdate::zeros(ITEMS, 16)),
         Err(LearningError::ShapeMismatch { .. })
-    ));
+    );
     assert_eq!(kept(&training), before);
     training.apply_update(&valid).unwrap();
 }

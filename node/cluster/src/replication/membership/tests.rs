@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use super::*;
 
 fn site(name: &str) -> NodeLocation {
@@ -129,7 +131,7 @@ fn the_log_version_rises_when_all_members_are_upgraded() {
     held.nodes.values_mut().next().unwrap().holds_upgrade = true;
     assert_eq!(settle(&held, old.clone()).0, [], "the operator has not finalized it");
     let (steps, end) = settle(&want(&nodes), old);
-    assert!(matches!(steps[..], [MembershipChange::RaiseLogVersion(_)]), "{steps:?}");
+    assert_matches!(steps[..], [MembershipChange::RaiseLogVersion(_)], "{steps:?}");
     assert_eq!(LogVersion::of_membership(&end), LogVersion::NEWEST);
 
     let mut third = want(&[nodes[0], nodes[1], ("eu-north-1", 3)]);
@@ -178,7 +180,7 @@ fn a_group_keeps_its_three_voters_until_the_new_holder_has_it() {
 
     wanted.nodes.extend(offer);
     let (steps, end) = settle(&wanted, have(&[1, 2, 3], &before));
-    assert!(matches!(steps[0], MembershipChange::AddLearner(4, _)), "{steps:?}");
+    assert_matches!(steps[0], MembershipChange::AddLearner(4, _), "{steps:?}");
     assert_eq!(end.nodes().map(|(id, _)| *id).collect::<Vec<_>>(), [1, 2, 4]);
 }
 

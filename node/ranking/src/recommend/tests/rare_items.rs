@@ -3,8 +3,6 @@
 use std::sync::mpsc;
 use std::time::Duration;
 
-use bailiwick_core::ranking::ItemLookup as _;
-
 use super::*;
 use crate::recommend::sources::{EditorialSource, InterestSource};
 use crate::recommend::{InterestProfile, LONG_RANKING_ITEMS_MIN, run_ranking};

@@ -1,5 +1,6 @@
 //! Tests of domains that learn together, without the links between them.
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -214,7 +215,7 @@ fn a_party_gives_no_noisy_share_in_other_steps() {
     let coarse =
         TrainingRound { quantization_steps: [QuantizationStep::new(4).unwrap(); 2], ..round };
     let refused = contributor.compute_update(at(1), &coarse, &model, 120).unwrap_err();
-    assert!(matches!(refused, ContributorError::StepMismatch));
+    assert_matches!(refused, ContributorError::StepMismatch);
     assert!(contributor.compute_update(at(1), &round, &model, 120).is_ok());
 }
 
@@ -240,7 +241,7 @@ fn a_party_gives_no_noisy_share_that_its_noise_would_not_hide() {
         let model = EmbeddingModel::from_raw_vectors(targets, history).unwrap();
         let at = RoundAttempt { round: 1, attempt: 1 };
         let asked = contributor.compute_update(at, &TrainingRound { task, ..round }, &model, 120);
-        assert!(matches!(asked, Err(ContributorError::Unbounded)), "{task:?}");
+        assert_matches!(asked, Err(ContributorError::Unbounded), "{task:?}");
     }
 }
 
@@ -319,8 +320,9 @@ fn a_party_gives_no_more_noisy_shares_than_are_paid_for() {
     }
     assert!(share(&mut session(4), 2).is_ok(), "the next is paid for");
     let mut unpaid = parties_paid(terms(private()), &|_| None).remove(&eu).unwrap();
-    assert!(
-        matches!(share(&mut unpaid, 1), Err(ContributorError::Unpaid(_))),
+    assert_matches!(
+        share(&mut unpaid, 1),
+        Err(ContributorError::Unpaid(_)),
         "nothing says it is paid"
     );
     let mut plain = parties_paid(terms(options()), &|_| None).remove(&eu).unwrap();
@@ -379,10 +381,10 @@ fn nothing_leaves_a_party_that_has_not_agreed() {
     let mut contributor =
         MaskedContributor::new(pinned, LocalDomain::from_certificate(own), terms(options()), None);
     let at = RoundAttempt { round: 0, attempt: 0 };
-    assert!(matches!(
+    assert_matches!(
         contributor.take_census(at, crate::learning::Census::Population),
         Err(ContributorError::NoMasks)
-    ));
+    );
 }
 
 /// A process of one domain can't read the users of another, with or without masks.
@@ -395,10 +397,10 @@ fn a_party_reads_its_own_people_alone() {
     let held = parties.remove(&us).unwrap();
     let mut contributor = held.with_interactions(astray);
     let at = RoundAttempt { round: 0, attempt: 0 };
-    assert!(matches!(
+    assert_matches!(
         contributor.take_census(at, crate::learning::Census::Population),
         Err(ContributorError::Pin(_))
-    ));
+    );
 }
 
 /// An update of the wrong form is refused, and nothing of it is added.

@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::ops::Range;
 use std::time::{Instant, SystemTime};
 
@@ -169,7 +170,7 @@ fn a_changed_record_breaks_the_chain() {
         bytes[offset] ^= 1;
         fs::write(&path, bytes).unwrap();
         for error in [read_records(&path).err(), DecisionLogWriter::open(dir.path()).err()] {
-            assert!(matches!(error, Some(ChainError::BrokenChain { .. })), "{offset}");
+            assert_matches!(error, Some(ChainError::BrokenChain { .. }), "{offset}");
         }
     }
 }
