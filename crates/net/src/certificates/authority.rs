@@ -9,7 +9,8 @@ use bailiwick_core::ids::UnixMillis;
 use bailiwick_proto::edge::Credentials;
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
-    KeyUsagePurpose, PublicKeyData as _, SanType, SigningKey as _, SubjectPublicKeyInfo,
+    KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, PublicKeyData as _, SanType, SigningKey as _,
+    SubjectPublicKeyInfo,
 };
 use ring::signature::{ECDSA_P256_SHA256_ASN1, UnparsedPublicKey};
 use x509_parser::prelude::FromDer as _;
@@ -37,7 +38,8 @@ impl NewKey {
     /// # Errors
     /// [`PkiError`] if the system has no randomness.
     pub fn generate() -> Result<Self, PkiError> {
-        KeyPair::generate().map(Self).map_err(creation_error("a key"))
+        // `is_signed_by` checks only this curve, as do the nodes of former releases.
+        KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map(Self).map_err(creation_error("a key"))
     }
 
     /// Reads what [`NewKey::private_key`] returned.
