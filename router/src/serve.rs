@@ -35,6 +35,7 @@ use crate::admission::fairness::{ClientFairness, ClientStanding};
 use crate::admission::peer_limit::PeerLimit;
 use crate::admission::unread_answers::UnreadAnswers;
 use crate::http::early_refusal::EarlyRefusal;
+use crate::http::response::escape_location;
 
 const HEADERS_BYTES_MAX: u32 = 32 << 10;
 const STREAMS_MAX: u32 = 256;
@@ -72,7 +73,7 @@ impl PortRoutes {
         if let Some(uri) = trim_slashes(request.uri()) {
             // These pages name their files relative to their own address, since a proxy may add a path.
             if request.uri().path().ends_with('/') && matches!(uri.path(), "/me" | "/docs") {
-                return Redirect::temporary(&format!("..{uri}")).into_response();
+                return Redirect::temporary(&escape_location(&format!("..{uri}"))).into_response();
             }
             *request.uri_mut() = uri;
         }

@@ -51,9 +51,8 @@ fn a_cookie_is_bound_to_its_host_and_found_among_others() {
     let config = parse_settings(SETTINGS).unwrap();
     let cookie = config.format_cookie("session", "1", SESSION_LIFETIME);
     assert!(cookie.starts_with("__Host-") && cookie.ends_with("HttpOnly; SameSite=Lax; Secure"));
-    let headers = [(http::header::COOKIE, format!("city=Köln; {cookie}").parse().unwrap())]
-        .into_iter()
-        .collect();
+    let cookies = format!("city=Köln; {cookie}").into_bytes();
+    let headers = [(http::header::COOKIE, cookies.try_into().unwrap())].into_iter().collect();
     assert_eq!(
         ["session", "login"].map(|name| config.read_cookie(&headers, name)),
         [Some("1"), None]

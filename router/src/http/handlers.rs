@@ -11,7 +11,7 @@ use bailiwick_proto::{v1, validate};
 use http::header::LOCATION;
 use http::{HeaderValue, Response, StatusCode};
 
-use super::response::{HttpFailure, to_json_response};
+use super::response::{HttpFailure, escape_location, to_json_response};
 use crate::admission::admitted_request::AdmittedRequest;
 use crate::state::RouterState;
 
@@ -89,7 +89,8 @@ fn build_events_response(answer: &v1::RecordEventsResponse) -> HttpResult {
 fn build_erasure_response(receipt: &v1::ErasureReceipt, prefix: &str) -> HttpResult {
     let mut response = to_json_response(receipt)?;
     *response.status_mut() = StatusCode::ACCEPTED;
-    if let Ok(place) = HeaderValue::from_str(&format!("{prefix}/v1/erasures/{}", receipt.id)) {
+    let place = escape_location(&format!("{prefix}/v1/erasures/{}", receipt.id));
+    if let Ok(place) = HeaderValue::try_from(place) {
         response.headers_mut().insert(LOCATION, place);
     }
     Ok(response)

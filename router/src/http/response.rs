@@ -9,6 +9,7 @@ use http::header::{
     CACHE_CONTROL, CONTENT_TYPE, HeaderValue, LOCATION, RETRY_AFTER, WWW_AUTHENTICATE,
 };
 use http::{Response, StatusCode};
+use percent_encoding::{CONTROLS, utf8_percent_encode};
 use serde::Serialize;
 
 use crate::request_body::BodyError;
@@ -154,6 +155,11 @@ pub(crate) fn to_json_response(answer: &dyn AnyAnswer) -> Result<Response<Body>,
     Ok(wrap_json(StatusCode::OK, answer.to_json()?))
 }
 
+/// Percent-encodes what a `Location` header can't hold. Clients such as curl send a query's non-ASCII letters unescaped.
+pub(crate) fn escape_location(url: &str) -> String {
+    utf8_percent_encode(url, CONTROLS).to_string()
+}
+
 /// Redirects the client to another domain's router, with the same path, method and body.
 pub(crate) fn build_redirect_response(edge: &str, path: &str) -> Response<Body> {
     let to = format!("{}{path}", edge.trim_end_matches('/'));
@@ -161,7 +167,7 @@ pub(crate) fn build_redirect_response(edge: &str, path: &str) -> Response<Body> 
         StatusCode::TEMPORARY_REDIRECT,
         &serde_json::json!({ "home_edge": edge }),
     );
-    match HeaderValue::from_str(&to) {
+    match HeaderValue::try_from(escape_location(&to)) {
         Ok(location) => drop(response.headers_mut().insert(LOCATION, location)),
         Err(_) => *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE,
     }

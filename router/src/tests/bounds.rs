@@ -47,6 +47,25 @@ async fn a_foreign_edge_answers_before_the_body_is_read() {
 }
 
 #[tokio::test]
+async fn a_redirect_escapes_letters_that_were_sent_unescaped() {
+    let rig = rig("us", "US-NY").await;
+    let token = rig.token("EU-DE", "person");
+    for (target, location) in [
+        (
+            "/v1/me/consent?revision=é%3A7",
+            "http://eu.example:8080/v1/me/consent?revision=%C3%A9%3A7",
+        ),
+        ("/me/?shop=Köln", "../me?shop=K%C3%B6ln"),
+    ] {
+        let request = format!("GET {target} HTTP/1.1\nhost: x\nauthorization: Bearer {token}\n\n");
+        let found = head(&mut raw(rig.router.public_address(), &request).await).await;
+        assert!(found.starts_with("HTTP/1.1 307"), "{found}");
+        assert!(found.contains(&format!("location: {location}\r\n")), "{found}");
+    }
+    rig.end().await;
+}
+
+#[tokio::test]
 async fn bodies_that_are_too_large_are_not_taken() {
     let rig = rig("eu", "EU-DE").await;
     let large = format!(r#"{{"session": ["{}"]}}"#, "x".repeat(1 << 20));
