@@ -69,7 +69,7 @@ pub struct DomainRoots(BTreeMap<String, Arc<CertificateAuthority>>);
 impl DomainRoots {
     /// Makes a root, and returns its certificate. That has no time of its making, so that traces repeat.
     fn add_root(&mut self, domain: &str) -> Result<Vec<u8>, SetupError> {
-        let key = rcgen::KeyPair::generate()?;
+        let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         let certificate = rcgen::CertificateParams::default().self_signed(&key)?.der().to_vec();
         let root = Credentials { chain: vec![certificate.clone()], key: key.serialize_der() };
         self.0.insert(domain.to_owned(), CertificateAuthority::from_issuer(&root)?.into());
