@@ -7,6 +7,7 @@ use bailiwick_core::ids::GroupId;
 use bailiwick_core::time::{DAY, DAY_MS};
 use bailiwick_node::learning::RetrainingSchedule;
 use bailiwick_node::upkeep::{RewritePace, ScanOrder};
+use bailiwick_node_users::decision_log::{list_unindexed_files, write_index};
 use bailiwick_proto::v1;
 use bailiwick_proto::v1::audit_server::Audit as _;
 use bailiwick_proto::v1::person_server::Person as _;
@@ -59,6 +60,14 @@ async fn hand_in_counts(world: &TestCluster) {
     assert!(log.ok && log.records > 0, "the log verifies while its oldest files expire: {log:?}");
 }
 
+/// The node indexes its decision log once a minute, which would also make the sizes follow the machine's speed.
+fn index_decisions(world: &TestCluster) {
+    for path in list_unindexed_files(&world.data_dir(NODE).join("decisions")).unwrap() {
+        // This fails if the node writes the same index just now.
+        let _ = write_index(&path);
+    }
+}
+
 /// One customer comes daily, and each day brings a visitor who never returns.
 #[tokio::test(flavor = "multi_thread")]
 async fn after_500_days_the_disk_has_leveled_off_and_a_refusal_still_holds() {
@@ -82,6 +91,7 @@ async fn after_500_days_the_disk_has_leveled_off_and_a_refusal_still_holds() {
         if day % 20 == 0 {
             hand_in_counts(&world).await;
             services.operator.upkeep.rewrite(RewritePace::Now).await.unwrap();
+            index_decisions(&world);
             let folders = ["snapshots/users-us-0", "decisions", ""];
             sizes.push(folders.map(|name| count_bytes(&world.data_dir(NODE).join(name))));
             let kept = export(&world, "regular", AT_HOME).await;
