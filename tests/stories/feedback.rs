@@ -72,6 +72,8 @@ async fn the_better_arm_gets_the_traffic_except_in_a_country_that_it_harms() {
             }
         }
     }
+    // Clicks count at once, but results only after some seconds. Without the Portuguese results, Spain would decide the test.
+    fetch_report(&backend, "bandit", "/rows/0/lists", 1700.into()).await;
     expect(&backend, "POST /v1/events", json!({"events": results})).await;
     let report = fetch_report(&backend, "bandit", "/experiments/0/winner", "main".into()).await;
     let test = &report["experiments"][0];
