@@ -28,7 +28,7 @@ class ShiftedRegion(OperatedCluster):
         return {
             "LD_PRELOAD": str(next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"))),
             "FAKETIME_TIMESTAMP_FILE": str(self.folder / "clock"),
-            # With a cache, the issuer could still see the former day when a peer asks it for a renewal.
+            # With a cache, the issuer could still see the former day when a peer renews.
             "FAKETIME_NO_CACHE": "1",
             "DONT_FAKE_MONOTONIC": "1",
         }
