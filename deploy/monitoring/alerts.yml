@@ -85,7 +85,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} fails to renew its lease on the packs"
+          summary: "{{ $labels.instance }} fails to renew its policy lease"
           runbook: docs/runbook.md#bailiwickpolicyleaseending
   - name: bailiwick-replication
     rules:
@@ -205,7 +205,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} knows a change of the law that no second person has reviewed in 72 hours"
+          summary: "A policy change has had no second approval for 72 hours, says {{ $labels.instance }}"
           runbook: docs/runbook.md#bailiwickreviewoverdue
       - alert: BailiwickRewriteLate
         expr: |
@@ -237,7 +237,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} requests of users near or pass their legal deadline"
+          summary: "{{ $value }} privacy requests near or pass their legal deadline"
           runbook: docs/runbook.md#bailiwickrequestlate
       - alert: BailiwickPublicValueLow
         expr: bailiwick_value_alerts > 0
@@ -251,7 +251,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} can't read the rows of {{ $value }} users"
+          summary: "{{ $labels.instance }} can't read the records of {{ $value }} users"
           runbook: docs/runbook.md#bailiwickunreadableusers
       - alert: BailiwickSlowLogSync
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(bailiwick_log_sync_seconds_bucket[5m]))) > 0.25
@@ -413,7 +413,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} sends requests or connections away"
+          summary: "{{ $labels.instance }} refuses requests or connections"
           runbook: docs/runbook.md#bailiwickroutershedding
       - alert: BailiwickSlowRecommendations
         expr: |
