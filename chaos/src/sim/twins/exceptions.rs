@@ -2,7 +2,7 @@
 
 use bailiwick_proto::routes::Operation::{self as Route, *};
 
-/// Fields whose values may differ.
+/// Fields whose values may differ. A field that only one world has is still a difference.
 pub(super) struct FieldException {
     /// The routes in whose answers they may. So a new route, or a new field with such a name, is compared.
     pub(super) routes: &'static [Route],
@@ -89,11 +89,6 @@ pub(super) const EXCEPTIONS: &[FieldException] = &[
     FieldException { routes: &[ListEdges, ClusterStatus], fields: &["is_down", "routers"] },
     // They also decide which heartbeat of a silent node was its last.
     FieldException { routes: &[ClusterStatus], fields: &["silent_seconds"] },
-    // Lost packets also decide whether a far leader confirms a read of the catalog in time.
-    FieldException {
-        routes: &[GetItem, ListItems, GetRow, ListRows, GetShop],
-        fields: &["is_unconfirmed"],
-    },
     // A new run races with the answer. The next question sees its end.
     FieldException { routes: &[StartLearning], fields: &["run", "waiting_nodes"] },
     // Learned weights, which rest on released counts.
@@ -126,7 +121,7 @@ pub(super) const STAFF_FIELDS: [&str; 2] = ["attributes", "private_attributes"];
 pub(super) const CATALOG_READS: [Route; 4] =
     [Route::GetItem, Route::ListItems, Route::GetRow, Route::ListRows];
 
-/// Returns whether a status tells of a node that has answered too late, or whose peers' hellos were so late that its clock
+/// Returns whether an answer tells of a node that has answered too late, or whose peers' hellos were so late that its clock
 /// seems wrong. The observer then asks once more, and the second answer is compared.
 pub(super) fn shows_lost_packets(route: Route, body: &[u8]) -> bool {
     let text = String::from_utf8_lossy(body);
@@ -134,6 +129,8 @@ pub(super) fn shows_lost_packets(route: Route, body: &[u8]) -> bool {
         // Each node that has answered names a run, if only an empty one.
         LearningStatus => text.matches(r#""node":"#).count() > text.matches("lists_run").count(),
         ClusterStatus => text.contains("ms off its peers'"),
+        // The catalog's leader may be far away, and has not confirmed the read in time.
+        GetItem | ListItems | GetRow | ListRows | GetShop => text.contains(r#""is_unconfirmed":"#),
         _ => false,
     }
 }
