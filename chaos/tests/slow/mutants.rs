@@ -23,6 +23,12 @@ macro_rules! mutants {
         const _: fn(Mutant) = |mutant| match mutant {
             $(Mutant::$mutant)|* => {}
         };
+
+        /// `bailiwick-chaos mutants` injects only the bugs in `Mutant::ALL`.
+        #[test]
+        fn no_mutant_is_forgotten() {
+            assert_eq!(Mutant::ALL, [$(Mutant::$mutant),*]);
+        }
     };
 }
 
