@@ -1,4 +1,4 @@
-# Publishes the packages and the image for a tag such as v0.7.0. CONTRIBUTING.md has the steps before it, and its settings.
+# Publishes the packages and the image for a tag such as v0.8.0. CONTRIBUTING.md has the steps before it, and its settings.
 # actionlint accepts this file, but it has not run on GitHub yet.
 name: Release
 

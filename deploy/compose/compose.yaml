@@ -2,7 +2,7 @@
 name: bailiwick
 
 x-process: &process
-  image: ${BAILIWICK_IMAGE:-bailiwick:0.7.0}
+  image: ${BAILIWICK_IMAGE:-bailiwick:0.8.0}
   restart: unless-stopped
   read_only: true
   tmpfs: [/tmp]

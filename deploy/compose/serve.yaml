@@ -4,7 +4,7 @@ name: bailiwick-serve
 
 services:
   serve:
-    image: ${BAILIWICK_IMAGE:-bailiwick:0.7.0}
+    image: ${BAILIWICK_IMAGE:-bailiwick:0.8.0}
     # Further flags go here, such as --host-places, --edge and --backup.
     command: [serve, --location, "${BAILIWICK_LOCATION:?name the place of this machine, such as DE}", --host, 127.0.0.1]
     # The AWS_ variables of a bucket. The file keeps them for a start from another shell.

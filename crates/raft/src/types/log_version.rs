@@ -186,8 +186,11 @@ impl LogVersion {
     /// An idle group's manifest in a bucket keeps its time, and a heartbeat tells that it is current.
     pub const BACKUP_HEARTBEATS: Self = Self(16);
 
+    /// The last version of release 0.7.
+    pub const RELEASE_0_7: Self = Self(16);
+
     /// The newest version that this build applies.
-    pub const NEWEST: Self = Self(16);
+    pub const NEWEST: Self = Self(17);
 
     /// Returns the version with this number. A member that states 0 is of the first version.
     pub fn from_number(number: u32) -> Self {
