@@ -38,8 +38,8 @@ pub use backend::{
     validate_key_request, validate_token_request,
 };
 pub use event::{
-    CheckedEvent, EventBatch, FormerIdentity, ImportRow, OrderCurrencies, PlayOutcome, RATING_MAX,
-    RATING_MIN, UndoTarget, check_guest_events, validate_events, validate_import_row,
+    CheckedEvent, ChoiceTimes, EventBatch, FormerIdentity, ImportRow, OrderCurrencies, PlayOutcome,
+    RATING_MAX, RATING_MIN, UndoTarget, check_guest_events, validate_events, validate_import_row,
 };
 pub use event_json::{JsonEvents, JsonEventsBatch};
 pub use event_kind::{EventKind, EventKindSet};
@@ -128,6 +128,16 @@ pub struct ConsentChange {
     pub advertising: Option<PersonalizationToggle>,
     /// The switch for notifications.
     pub notification: Option<PersonalizationToggle>,
+}
+
+impl ConsentChange {
+    /// Returns whether each answer of this change is a refusal.
+    pub fn only_refuses(&self) -> bool {
+        let switches = [self.toggle, self.advertising, self.notification];
+        matches!(self.consent, None | Some(Consent::Refused | Consent::Withdrawn))
+            && matches!(self.sensitive, None | Some(SensitiveConsent::No))
+            && switches.into_iter().flatten().all(|switch| switch == PersonalizationToggle::Off)
+    }
 }
 
 /// The checked interests that a user has chosen.

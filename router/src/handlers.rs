@@ -59,7 +59,14 @@ impl RouterState {
             Operation::PutConsent => {
                 let request = request.downcast()?;
                 check_guardian(admitted, &request)?;
-                self.forward(admitted, &request).await?
+                if validate::validate_consent(&request)?.only_refuses() {
+                    self.forward_refusal(admitted, &request).await?
+                } else {
+                    self.forward(admitted, &request).await?
+                }
+            }
+            Operation::EraseUser | Operation::ChangeUser => {
+                self.forward_refusal(admitted, &*request).await?
             }
             Operation::Export => Box::new(self.export(admitted, &request.downcast()?).await?),
             Operation::Erase => Box::new(self.erase(admitted).await?),
@@ -79,6 +86,21 @@ impl RouterState {
     ) -> HandlerResult<Box<dyn AnyAnswer>> {
         request.check()?;
         Ok(self.call_nodes(admitted, vec![request.to_protobuf()], request.version_needed()).await?)
+    }
+
+    /// Forwards a refusal or an erasure. If this router's clock is behind, the node takes it for older than a stored
+    /// choice. But its sender is still waiting, so it is the user's last word, and is sent again without a time.
+    async fn forward_refusal(
+        &self,
+        admitted: &AdmittedRequest,
+        request: &dyn AnyRequest,
+    ) -> HandlerResult<Box<dyn AnyAnswer>> {
+        match self.forward(admitted, request).await {
+            Err(failure) if failure.kind == ErrorKind::Stale => {
+                self.forward(&admitted.without_time(), request).await
+            }
+            answer => answer,
+        }
     }
 
     async fn recommend(
@@ -262,7 +284,14 @@ impl RouterState {
         &self,
         admitted: &AdmittedRequest,
     ) -> HandlerResult<v1::ErasureReceipt> {
-        let forwarded = self.forward_to_newer(admitted, &v1::EraseRequest {}).await?;
+        let request = v1::EraseRequest {};
+        let forwarded = match self.forward_to_newer(admitted, &request).await {
+            // As in `forward_refusal`.
+            Err(failure) if failure.kind == ErrorKind::Stale => {
+                self.forward_to_newer(&admitted.without_time(), &request).await?
+            }
+            forwarded => forwarded?,
+        };
         let mut receipt: v1::ErasureReceipt = forwarded.answer.downcast()?;
 
         // A node of release 0.1 doesn't ask the user's former homes to erase, and its receipt doesn't mention that.

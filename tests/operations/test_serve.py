@@ -159,7 +159,11 @@ class FirstDay(ServeStory):
         flags = ["--location", "US-TX", *self.flags[2:], "--backup", "../backup"]
         serve = self.start_serve(*flags)
         self.open_shop()
-        account, guest = (self.mint_token(name, "US-TX") for name in ("ann", "g4711"))
+        account, unmarked = (self.mint_token(name, "US-TX") for name in ("ann", "g4711"))
+        require(f"{self.edge}/v1/me/merge", "POST", {"token": unmarked}, account, status=403)
+        user = {"X-User": "g4711", "X-User-Home": "US-TX", "X-User-Age-Band": "18+"}
+        minted = require(f"{self.edge}/v1/tokens", "POST", {"guest": True}, self.key, headers=user)
+        guest = minted["token"]
         like = {"id": "1", "item": "kept", "kind": "like"}
         require(f"{self.edge}/v1/events", "POST", {"events": [like]}, guest)
         ordered = datetime.now(UTC).isoformat()
@@ -179,6 +183,69 @@ class FirstDay(ServeStory):
         shutil.rmtree(self.shop / "data")
         self.start_serve("--restore", "--until", until)
         self.assertEqual(eventually(list_items), {"kept"})
+
+    def test_the_public_port_stays_on_loopback_until_it_has_tls_or_a_bind(self):
+        def read_addresses():
+            router = tomllib.loads((self.shop / "keys/router/router.toml").read_text())
+            node = tomllib.loads((self.shop / "keys/node/node.toml").read_text())
+            return [it.rpartition(":")[0] for it in (router["listen"], node["listen"]["edge"])]
+
+        first = ["--location", "DE", "--host", "127.0.0.1", "--port", self.port]
+        banner = self.run_command("serve", "--no-serve", *first)
+        self.assertRegex(banner, "Only this machine reaches.*--tls-certificate.*--bind 0.0.0.0")
+        self.assertEqual(read_addresses(), ["127.0.0.1", "0.0.0.0"])
+
+        self.write_certificate("shop.invalid", days=90)
+        tls = ["--tls-certificate", "../public.pem", "--tls-key", "../public.key"]
+        for flags, expected in [
+            (tls, ["0.0.0.0", "0.0.0.0"]),
+            (["--bind", "127.0.0.1"], ["127.0.0.1", "127.0.0.1"]),
+            (tls, ["127.0.0.1", "127.0.0.1"]),
+        ]:
+            self.run_command("serve", "--no-serve", *flags)
+            self.assertEqual(read_addresses(), expected)
+
+    def test_no_command_in_a_failed_trial_or_a_fresh_copy_reaches_the_shop(self):
+        self.start_serve(*self.flags)
+        self.open_shop()
+        real = self.shop
+        shutil.copytree(real / "pki", self.root / "trial/pki")
+        shutil.copytree(real, self.root / "copy", symlinks=True, ignore=lambda *_: ["data"])
+
+        self.shop = self.root / "trial"
+        trial = ["--port", find_free_port(self.port + 1), "--restore", "--trial"]
+        self.assert_refused("has no backup", *self.flags[:4], *trial, "--backup", "../typo")
+        self.assertIn("trial has not started", self.run_command("key", "revoke", "shop", code=1))
+        self.shop = self.root / "copy"
+        for words in (["key", "revoke", "shop"], ["user", "erase", "ann", "--home", "DE"]):
+            self.assertIn("this folder is a copy", self.run_command(*words, code=1))
+        self.assertTrue(ask_list(self.edge, self.key)["items"])
+
+    def test_a_user_can_withdraw_unblock_and_erase_after_the_clock_was_ahead(self):
+        library = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"))
+        clock = [f"LD_PRELOAD={library}", "FAKETIME=+2h", "DONT_FAKE_MONOTONIC=1"]
+        serve = self.start_serve(*self.flags)
+        self.open_shop()
+        serve.stop()
+
+        def send(name, method, path, body=None, status=200):
+            user = {"X-User": name, "X-User-Home": "DE", "X-User-Age-Band": "18+"}
+            url = f"{self.edge}/v1/{path}"
+            return require(url, method, body, self.key, headers=user, status=status)
+
+        serve = self.start_serve(launch=("env", *clock, PROGRAM))
+        for name in ("ann", "ben"):
+            send(name, "PUT", "me/consent", {"consent": "granted"})
+        send("ann", "POST", "events", {"events": [{"id": "1", "item": "i1", "kind": "block"}]})
+        serve.stop()
+
+        self.start_serve()
+        refusals = {"consent": "withdrawn", "toggle": "off"}
+        self.assertLessEqual(refusals.items(), send("ann", "PUT", "me/consent", refusals).items())
+        send("ann", "POST", "events", {"events": [{"id": "2", "item": "i1", "kind": "unblock"}]})
+        self.assertEqual(send("ann", "GET", "me/export")["blocked"], [])
+        send("ben", "DELETE", "me", status=202)
+        self.assertFalse(send("ben", "GET", "me/export")["found"])
 
     def test_the_page_on_feeds_prints_what_it_promises(self):
         if not (shutil.which("curl") and shutil.which("jq")):
@@ -277,7 +344,8 @@ class LaterDays(ServeStory):
 
     def start_on(self, machine, *flags):
         self.net.plug(machine)
-        serve = self.start_serve("--location", "DE", *flags, launch=self.net.command(machine))
+        flags = ("--location", "DE", "--bind", "0.0.0.0", *flags)
+        serve = self.start_serve(*flags, launch=self.net.command(machine))
         self.edge = f"http://{machine}:8080"
         return serve
 
@@ -435,7 +503,7 @@ class LaterDays(ServeStory):
 
         shutil.copytree(self.root / "first", self.shop / "pki")
         self.net.plug("b")
-        restore = ["--location", "DE", "--restore"]
+        restore = ["--location", "DE", "--bind", "0.0.0.0", "--restore"]
         self.assert_refused("lacks the trust in us", *restore, launch=self.net.command("b"))
         shutil.rmtree(self.shop / "pki")
         (self.root / "newer").rename(self.shop / "pki")

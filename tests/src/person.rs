@@ -32,6 +32,8 @@ pub struct TestUser<'a> {
     args: TokenArgs,
     gpc: GpcHeader,
     receipt: Option<String>,
+    /// The token of all requests. Without one, each request gets a new token.
+    kept_token: Option<String>,
 }
 
 impl<'a> TestUser<'a> {
@@ -42,6 +44,7 @@ impl<'a> TestUser<'a> {
             args: cluster.token_args(subject, home),
             gpc: GpcHeader::Absent,
             receipt: None,
+            kept_token: None,
         }
     }
 
@@ -80,9 +83,15 @@ impl<'a> TestUser<'a> {
         self
     }
 
+    /// Returns the same user on a device that keeps a token from this moment.
+    #[must_use]
+    pub fn keep_token(&self) -> Self {
+        Self { kept_token: Some(self.mint_token()), ..self.clone() }
+    }
+
     /// Mints a token of the user.
     pub fn mint_token(&self) -> String {
-        self.cluster.mint_token(&self.args)
+        self.kept_token.clone().unwrap_or_else(|| self.cluster.mint_token(&self.args))
     }
 
     /// Returns the domain of the user's home.

@@ -160,7 +160,8 @@ async fn a_row_that_refuses_is_never_linked() {
     rows.extend([("last", "18+", "granted"), ("last", "13", "withdrawn")]);
     assert_eq!(import("EU-DE", "eu", &rows).await.linked, 0);
     let counted = TestUser::new(cluster, "filler", "EU-DE").export().await.unwrap();
-    assert_eq!((counted.decisions, counted.facts), (vec![], None));
+    assert_eq!(counted.decisions, []);
+    assert_eq!(counted.facts.unwrap().age_band, "15", "a child's age is always stored");
 }
 
 #[tokio::test]

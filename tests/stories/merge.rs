@@ -5,9 +5,10 @@ use bailiwick_tests::catalog::item_id;
 use bailiwick_tests::person::TestUser;
 use serde_json::{Value, json};
 
-use crate::backend::{connect, expect, expect_refusal, name_adult, run_key};
+use crate::backend::{call, connect, expect, expect_refusal, name_adult, run_key};
 use crate::cluster;
 use crate::erasure::erase;
+use crate::owners::TOKEN_TICK;
 
 pub const MERGE: &str = "POST /v1/me/merge";
 
@@ -38,6 +39,8 @@ async fn a_history_joins_once_and_an_erasure_of_either_reaches_both() {
         account.send_event("1", "like", &item_id("noir", 1)).await;
         guest.send_event("1", "view", &item_id("noir", 2)).await;
         guest.send_event("2", "block", &item_id("opera", 1)).await;
+        let before_login = guest.keep_token();
+        tokio::time::sleep(TOKEN_TICK).await;
         let first = merge(&account, &guest).await;
         assert_eq!([&first["events"], &first["blocked"]], [1, 1], "{first}");
         let again = merge(&account, &guest).await;
@@ -47,7 +50,13 @@ async fn a_history_joins_once_and_an_erasure_of_either_reaches_both() {
             ["none unset [like view] 1", "none unset [] 0"]
         );
         guest.send_event("3", "cart", &item_id("noir", 3)).await;
-        erase(if eraser == "guest" { &guest } else { &account }).await;
+
+        // The device's next visitor gets a new token for the same guest.
+        for route in ["DELETE /v1/me", "POST /v1/me/reset"] {
+            let (status, _) = call(&guest.client_at("us"), route, json!({})).await;
+            assert_eq!(status, 403, "{route}");
+        }
+        erase(if eraser == "guest" { &before_login } else { &account }).await;
         assert_eq!([describe(&account).await, describe(&guest).await], ["none unset [] 0"; 2]);
     }
 }

@@ -18,7 +18,7 @@ use crate::merge::{MERGE, create_users, merge};
 const EXPORT: &str = "GET /v1/me/export";
 const LONG: Duration = Duration::from_secs(60);
 /// A token states its time in whole seconds.
-const TOKEN_TICK: Duration = Duration::from_millis(1100);
+pub const TOKEN_TICK: Duration = Duration::from_millis(1100);
 
 fn build_like(item: &str) -> Value {
     json!([{"id": item, "kind": "like", "item": item}])
@@ -330,4 +330,43 @@ async fn the_switch_of_a_purpose_stops_only_its_lists_and_outlasts_a_move_and_an
     move_home(&new, json!({"from": "US"})).await;
     erase(&new).await;
     assert_eq!(export(&new).await["consent"]["purposes"]["advertising"], "off");
+}
+
+#[tokio::test]
+async fn a_block_follows_a_respelled_id_before_and_after_their_link() {
+    let [former, new] = create_texans(["Block@x.com", "block@x.com"]).await;
+    former.send_event("1", "block", "a").await;
+    former.send_event("2", "dislike", "b").await;
+    import_renamed("Block@x.com", "block@x.com", "seen", "none").await;
+    former.send_event("3", "block", "c").await;
+    new.send_event("4", "block", "d").await;
+    new.send_event("5", "unblock", "a").await;
+    for user in [former, new] {
+        let mut blocked = user.export().await.unwrap().blocked;
+        blocked.sort();
+        assert_eq!(blocked, ["b", "c", "d"]);
+    }
+}
+
+#[tokio::test]
+async fn an_erasure_ends_the_consent_of_a_spelling_that_is_linked_later() {
+    let [former, new] = create_texans(["Gone@x.de", "gone@x.de"]).await;
+    import_renamed("Gone@x.de", "Gone@x.de", "a", "granted").await;
+    erase(&new).await;
+    import_renamed("Gone@x.de", "gone@x.de", "b", "granted").await;
+    import_renamed("Gone@x.de", "Gone@x.de", "c", "granted").await;
+    let left = former.export().await.unwrap();
+    assert_eq!(left.consent.unwrap().consent, "none");
+    assert!(left.events.iter().all(|event| event.item != "a"));
+}
+
+#[tokio::test]
+async fn a_child_s_guest_loses_its_impressions() {
+    let [account, guest] = create_users("young-viewer", "US-TX").await;
+    let guest = guest.with_age(AgeBand::Unknown);
+    guest.send_event("1", "impression", "a").await;
+    assert_eq!(list_items(&export(&guest).await), "a");
+    let account = account.with_age(AgeBand::Twelve);
+    merge(&account, &guest).await;
+    assert_eq!(list_items(&export(&account).await), "");
 }

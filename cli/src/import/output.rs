@@ -272,7 +272,7 @@ pub(super) fn format_outcome(outcome: ImportOutcome) -> String {
             let conflicts = match conflicts {
                 0 => String::new(),
                 _ => format!(
-                    "\n{conflicts} rows refuse for a person who has consented in an app. They are not linked, and that consent stays: withdraw it with PUT /v1/me/consent."
+                    "\n{conflicts} rows refuse what their person has permitted later. The rows are treated as refused, and that permission stays. To withdraw it, call PUT /v1/me/consent."
                 ),
             };
             let undone = match undone + not_undone {

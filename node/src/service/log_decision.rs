@@ -4,6 +4,7 @@ use bailiwick_core::ids::Jurisdiction;
 use bailiwick_core::policy::{
     Decision, GlobalPrivacyControl, HomeStatus, LimitKind, PackRef, RequestFacts,
 };
+use bailiwick_node_users::UserPrivacyState;
 use bailiwick_node_users::decision_log::{self, PendingRecord};
 use bailiwick_node_users::read::read_decision_subjects;
 use bailiwick_proto::failure::Failure;
@@ -62,8 +63,13 @@ impl UserAccess {
             home: caller.home(),
             location: &caller.location,
         };
-        let entry =
-            LogEntry { id, subject, pseudonym: cached_pseudonym(user), label: encoded_label };
+        // A mailing list that still has an erased user must not store that user again.
+        let is_stale_entry = !caller.is_present
+            && subject
+                .user
+                .is_some_and(|user| matches!(self.inspect_known(user, is_gone), Ok(true)));
+        let pseudonym = if is_stale_entry { None } else { cached_pseudonym(user) };
+        let entry = LogEntry { id, subject, pseudonym, label: encoded_label };
         let log_id = self.write_decision(entry, facts, decision)?;
         Ok((log_id, id_text))
     }
@@ -137,6 +143,11 @@ impl UserAccess {
         let record = explored_record(log_id, self.context.now().0, explored);
         self.context.decision_log.write(PendingRecord { record, log_days: log_id.log_days })
     }
+}
+
+/// Returns whether the user was erased or has left, and has no new history that a result could use.
+fn is_gone(known: &UserPrivacyState) -> bool {
+    known.is_moved_or_erased() && (!known.has_records() || known.has_refusal())
 }
 
 /// Returns the user's pseudonym in the decision log, or `None` if the user's key can't be read. Such a user still gets

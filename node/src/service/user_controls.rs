@@ -117,6 +117,7 @@ grpc_service!(
         async fn erase(&self, request: Request<v1::EraseRequest>) -> RpcResult<v1::ErasureReceipt> {
             let (caller, _) = self.context.accept(request)?;
             let user = self.users.require_stored_user(&caller).await?;
+            self.users.check_right_to_delete(&caller, &user).await?;
             let is_known = self.is_known(&caller, &user).await?;
             Ok(Response::new(self.erasures.erase_user(&caller, is_known, None).await?))
         }
@@ -175,7 +176,7 @@ impl UserService {
                 caller.stated_at,
             ),
             requested_at: caller.requested_at,
-            carried_times: None,
+            ..ConsentPatch::default()
         };
         let user = if patch.has_permission() {
             self.users.require_local_user(caller).await?
@@ -289,6 +290,7 @@ impl UserService {
 
     async fn reset_user(&self, caller: &VerifiedCaller) -> Result<v1::ResetResponse, Failure> {
         let user = self.users.require_stored_user(caller).await?;
+        self.users.check_right_to_delete(caller, &user).await?;
         let (index, events) = Box::pin(self.users.reset_person(caller, &user)).await?;
         Ok(v1::ResetResponse {
             events,

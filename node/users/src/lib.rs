@@ -56,7 +56,8 @@ pub use commands::outbox::{build_choices_record, build_erasure_record};
 pub use commands::restored_part::AppliedPart;
 pub use last_choice::{
     AccessVerdict, BEFORE_ANY_CHOICE, ChoicesInForce, DataDisposition, DataOrigin, DataSource,
-    PurposeSwitches, RecordChange, UserClaim, UserPrivacyState, is_younger,
+    ImportClaim, ImportedChoices, PurposeSwitches, RecordChange, UserClaim, UserPrivacyState,
+    is_younger,
 };
 pub use machine::{UserCache, UsersMachine};
 pub use read::{

@@ -1114,6 +1114,9 @@ pub struct UsersCommand {
     pub at_ms: i64,
     #[prost(uint32, tag = "3")]
     pub tenant: u32,
+    /// From log version 17 on: true if a stored time that lies after `at_ms` stops no refusal, erasure or undo.
+    #[prost(bool, tag = "28")]
+    pub doubts_future_times: bool,
     #[prost(
         oneof = "users_command::Change",
         tags = "4, 5, 6, 7, 8, 16, 9, 10, 11, 12, 13, 14, 18, 19, 25, 26, 27"
@@ -1776,6 +1779,9 @@ pub struct ConsentChange {
     /// From log version 15 on.
     #[prost(message, repeated, tag = "7")]
     pub purposes: ::prost::alloc::vec::Vec<PurposeSwitch>,
+    /// From log version 17 on. It replaces that of the row.
+    #[prost(message, optional, tag = "8")]
+    pub imported: ::core::option::Option<ImportedRefusals>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct LinkedEvents {
@@ -2522,6 +2528,23 @@ pub struct ConsentRecord {
     /// The answers before the last changes, oldest first. They decide about events that come late.
     #[prost(message, repeated, tag = "11")]
     pub earlier: ::prost::alloc::vec::Vec<EarlierAnswers>,
+    /// From log version 17 on.
+    #[prost(message, optional, tag = "12")]
+    pub imported: ::core::option::Option<ImportedRefusals>,
+}
+/// For each question that an import has answered: whether its last answer was a refusal.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ImportedRefusals {
+    #[prost(bool, optional, tag = "1")]
+    pub consent: ::core::option::Option<bool>,
+    #[prost(bool, optional, tag = "2")]
+    pub sensitive: ::core::option::Option<bool>,
+    #[prost(bool, optional, tag = "3")]
+    pub toggle: ::core::option::Option<bool>,
+    #[prost(bool, optional, tag = "4")]
+    pub advertising: ::core::option::Option<bool>,
+    #[prost(bool, optional, tag = "5")]
+    pub notification: ::core::option::Option<bool>,
 }
 /// The switch for the lists of one purpose.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -656,7 +656,7 @@ pub struct CreateTokenRequest {
     /// The seconds until the token expires, 1 to 3600. The default is 900.
     #[prost(uint32, optional, tag = "2")]
     pub life_s: ::core::option::Option<u32>,
-    /// True for a user who has not logged in. With the setting `tokens.only_marked_guests`, a merge takes only such a token.
+    /// True for a user who has not logged in. A merge takes only such a token.
     #[prost(bool, optional, tag = "3")]
     pub guest: ::core::option::Option<bool>,
 }
@@ -1588,6 +1588,11 @@ pub struct ImportedEvent {
     #[prost(string, optional, tag = "26")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason_item: ::core::option::Option<::prost::alloc::string::String>,
+    /// The times at which the user made these choices. With one, a refusal applies unless the user has chosen since.
+    #[prost(message, optional, tag = "27")]
+    #[serde(deserialize_with = "crate::json_field::read_message")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub answered_at: ::core::option::Option<ChoiceTimes>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -1657,7 +1662,7 @@ pub struct ImportEventsResponse {
     #[prost(uint32, tag = "6")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub not_undone: u32,
-    /// The rows with a refusal whose user has consented in an app. They are not linked, and that consent stays.
+    /// The rows with a refusal that is older than their user's own permission. That permission stays.
     #[prost(uint32, tag = "7")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub conflicts: u32,
@@ -1778,6 +1783,32 @@ pub struct Consent {
     #[serde(deserialize_with = "crate::json_field::read_message")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub purposes: ::core::option::Option<PurposeSwitches>,
+    /// Only in an export: the times of the choices, as far as they are known.
+    #[prost(message, optional, tag = "8")]
+    #[serde(deserialize_with = "crate::json_field::read_message")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub answered_at: ::core::option::Option<ChoiceTimes>,
+}
+/// The time of each privacy choice, in RFC 3339.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ChoiceTimes {
+    #[prost(string, optional, tag = "1")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub consent: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "2")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sensitive: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "3")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub toggle: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "4")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub advertising: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "5")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub notification: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -12169,6 +12200,9 @@ pub struct UserSummary {
     /// As in `NodeStatus`.
     #[prost(string, optional, tag = "21")]
     pub copy: ::core::option::Option<::prost::alloc::string::String>,
+    /// True if the user was erased, and something is stored that the user has done or permitted since.
+    #[prost(bool, optional, tag = "22")]
+    pub has_new_use: ::core::option::Option<bool>,
 }
 /// Another domain that stores the user as its resident.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]

@@ -124,10 +124,27 @@ pub struct ImportRow {
     pub has_gpc: bool,
     /// The privacy choices that the row has on record.
     pub choices: ConsentChange,
+    /// The times at which the user made them.
+    pub answered_at: ChoiceTimes,
     /// The event. A row without one states only the choices and the age.
     pub event: Option<CheckedEvent>,
     /// The identity that an earlier import may have given to the event.
     pub former: Option<FormerIdentity>,
+}
+
+/// The checked times of a row's privacy choices.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct ChoiceTimes {
+    /// The time of the consent.
+    pub consent: Option<UnixMillis>,
+    /// The time of the answer about sensitive attributes.
+    pub sensitive: Option<UnixMillis>,
+    /// The time at which the switch for personalization was set.
+    pub toggle: Option<UnixMillis>,
+    /// The same for advertising.
+    pub advertising: Option<UnixMillis>,
+    /// The same for notifications.
+    pub notification: Option<UnixMillis>,
 }
 
 /// The checked former identity of an imported event.
@@ -240,7 +257,18 @@ pub fn validate_import_row(row: v1::ImportedEvent) -> ValidationResult<ImportRow
         .unwrap_or(AgeAssurance::Declared),
         has_gpc: row.gpc == Some(true),
         choices: parse_choices(&choices)?,
+        answered_at: parse_choice_times(&row.answered_at.unwrap_or_default())?,
         event: has_event.then(|| validate_event("", event)).transpose()?,
+    })
+}
+
+fn parse_choice_times(times: &v1::ChoiceTimes) -> ValidationResult<ChoiceTimes> {
+    Ok(ChoiceTimes {
+        consent: parse_time("answered_at.consent", times.consent.as_deref())?,
+        sensitive: parse_time("answered_at.sensitive", times.sensitive.as_deref())?,
+        toggle: parse_time("answered_at.toggle", times.toggle.as_deref())?,
+        advertising: parse_time("answered_at.advertising", times.advertising.as_deref())?,
+        notification: parse_time("answered_at.notification", times.notification.as_deref())?,
     })
 }
 

@@ -69,6 +69,11 @@ impl AdmittedRequest {
         }
     }
 
+    /// Returns the same request, which the node dates by its own clock.
+    pub(crate) fn without_time(&self) -> Self {
+        Self { received_at: UnixMillis(0), ..self.clone() }
+    }
+
     /// Returns the time for the calls to nodes.
     pub(crate) fn time_for_nodes(&self) -> Duration {
         if self.is_timeout_stated {

@@ -110,7 +110,7 @@ mod tests {
     /// The fields that no seed sends, each with its reason.
     const UNSENT_FIELDS: [(&str, &str); 7] = [
         (
-            "age_assurance gpc",
+            "age_assurance gpc answered_at",
             "only the lines of an export have them, which the workload imports again",
         ),
         ("event", "an undo by item takes back the same events, and their entry too"),

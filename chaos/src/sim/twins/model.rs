@@ -74,7 +74,7 @@ pub(super) struct PersonModel {
     pub(super) refusals: BTreeMap<&'static str, &'static str>,
     /// Whether the last choice has permitted everything.
     pub(super) permits_all: bool,
-    /// Whether an app has consented since the last erasure. An import's refusal then counts only for its own lines.
+    /// Whether an app has consented since the last erasure. An import's older refusal then counts only for its own lines.
     pub(super) has_consented: bool,
     pub(super) is_child: bool,
     /// Whether an import has renamed the id. A guest's late events then go to the newest id.

@@ -224,7 +224,9 @@ impl SecretPerson {
         let refuses =
             lines.iter().any(|it| ["refused", "withdrawn"].contains(&text_at(it, "/consent")));
         let report = world.demand(&world.staff(home)?, Route::ImportEvents, lines.into()).await?;
-        if refuses && !self.model.has_consented {
+        // Only the person's own consent can outlast a file's refusal, and the report must say so.
+        let has_conflict = report.get("conflicts").and_then(Value::as_u64) > Some(0);
+        if refuses && !(self.model.has_consented && has_conflict) {
             self.model.note_choice(
                 PersonChoice::Refuse { field: "consent", value: "refused" },
                 home.domain,

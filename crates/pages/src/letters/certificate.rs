@@ -85,7 +85,7 @@ pub fn render_certificate(head: &LetterHead, summary: &v1::UserSummary) -> Optio
             (texts.format_text(progress, &[("date", &head.format_day(erasure.due_at()))])) " "
             (texts.find_text("certificate.proof"))
         }
-        @if summary.consent.is_some() { p { b { (texts.find_text("certificate.new_data")) } } }
+        @if summary.has_new_use() { p { b { (texts.find_text("certificate.new_data")) } } }
         dl {
             (head.render_request_fields(Some(case.unwrap_or(&own_request))))
             (head.render_field("certificate.by", &head.shop.name))

@@ -33,7 +33,7 @@ fn render_letter(head: &LetterHead, export: &Value, title: &str) -> String {
 
 fn build_summary(text: &str) -> v1::UserSummary {
     let summary = json!({
-        "consent": {}, "not_asked": ["us"],
+        "has_new_use": true, "not_asked": ["us"],
         "cases": [{"kind": "erasure", "found": true, "by": text, "due_at": "2027-01-21"}],
         "erasure": {"erased_at": "2027-01-01", "due_at": "2027-01-21", "slices": [{"domain": "in"}], "members": [
             {"stores": [{"store": "backups", "done": true}]},

@@ -189,6 +189,11 @@ impl LogVersion {
     /// The last version of release 0.7.
     pub const RELEASE_0_7: Self = Self(16);
 
+    /// A stored time in the future stops no refusal, erasure or undo.
+    pub const FUTURE_TIMES: Self = Self(17);
+    /// A user's choices remember the last answers of imports.
+    pub const IMPORTED_ANSWERS: Self = Self(17);
+
     /// The newest version that this build applies.
     pub const NEWEST: Self = Self(17);
 

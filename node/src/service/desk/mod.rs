@@ -94,6 +94,18 @@ fn count_interests(interests: &Option<v1::Interests>) -> usize {
     interests.iter().map(|it| it.categories.len() + it.creators.len() + it.languages.len()).sum()
 }
 
+/// Returns whether an export has something that the user did. A refusal or an age can also come from staff or a file.
+fn has_own_activity(export: &v1::ExportResponse) -> bool {
+    let mut operations = export.decisions.iter().map(|decision| decision.operation.as_str());
+    operations.any(|operation| matches!(operation, "recommend" | "events"))
+        || !export.events.is_empty()
+        || !export.profile.is_empty()
+        || !export.complaints.is_empty()
+        || !export.visitor_slices.is_empty()
+        || count_interests(&export.interests) > 0
+        || export.guests.iter().any(|guest| !guest.events.is_empty())
+}
+
 fn refuse_home(message: String) -> Failure {
     Failure { field: Some("home".into()), ..Failure::new(ErrorKind::Refused, message) }
 }
@@ -248,7 +260,9 @@ impl UserService {
         let mut visitor_slices = export.visitor_slices.clone();
         visitor_slices.extend(export.guests.iter().flat_map(|it| it.visitor_slices.clone()));
         visitor_slices.retain(|domain| others.found.iter().all(|home| home.domain != *domain));
+        let is_active = has_own_activity(&export) || self.users.read_known(&user)?.has_permission();
         Ok(v1::UserSummary {
+            has_new_use: erasure.is_some().then_some(is_active),
             found: export.found() || others.found.iter().any(|home| home.is_erasable),
             domain: self.context.domain().to_string(),
             events: count(export.events.len(), |guest| guest.events.len()),

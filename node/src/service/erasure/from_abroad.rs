@@ -69,7 +69,8 @@ impl ErasureService {
         for user in found {
             let is_known_slice =
                 target == ErasureTarget::Slice && users.find_visitor_home(user).is_some();
-            let claim = UserClaim::Erasure { requested_at: asked, is_known_slice };
+            let now = self.context.now();
+            let claim = UserClaim::Erasure { requested_at: asked, is_known_slice, now };
             // A user who can't be read can still be erased.
             if users.read_known(user).is_ok_and(|known| known.merge(claim).is_err()) {
                 // The user's later life stays.

@@ -7,7 +7,7 @@ use bailiwick_node_users::crypto::UserKey;
 use bailiwick_node_users::read::{
     has_records, has_traces, read_erased_at, read_erasure, read_last_erasure,
 };
-use bailiwick_node_users::{ErasureProgress, UserErasure, UserProfile};
+use bailiwick_node_users::{CommandRefusal, ErasureProgress, UserErasure, UserProfile};
 use bailiwick_proto::failure::{CodedFailure, Failure};
 use bailiwick_proto::store::{GuestsErasure, LinkedErasure};
 use futures::FutureExt as _;
@@ -66,10 +66,14 @@ impl ErasureService {
         asked: UnixMillis,
     ) -> Result<u64, CodedFailure> {
         let links = self.users.read_merged(user).await?;
-        // The group refuses an erasure that is older than the user's last choice. It must not take the others either.
+        // An erasure that is older than the user's last choice takes no id. One that was applied before is only repeated.
+        let now = self.context.now();
         if !erase.delivery.is_binding
-            && self.users.read_known(user).is_ok_and(|known| known.has_chosen_after(asked))
+            && self.users.read_known(user).is_ok_and(|known| known.has_chosen_after(asked, now))
         {
+            if user.shard.read_erasure(&erase.receipt_hash).await?.is_none() {
+                return Err(CommandRefusal::superseded().into());
+            }
             return self.erase_rows(user, &erase, asked).await;
         }
         let named = if erase.is_move && !links.is_renamed { None } else { links.account };

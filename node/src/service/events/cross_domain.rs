@@ -31,6 +31,7 @@ impl EventService {
                 part.iter().map(|one| instruction_to_event(one, now)).collect::<Result<_, _>>()?;
             let stored = self.store_instructions(&pending, &events).await;
             add_outcome(&mut total, &stored.map_err(error_to_failure)?);
+            self.share_blocks(&pending, &events).await.map_err(error_to_failure)?;
         }
         if total.0.accepted > 0 {
             self.users.note_token_of_change(caller, &pending.user()).await;

@@ -15,8 +15,8 @@ use bailiwick_core::policy::{
 use bailiwick_core::time::DAY_MS;
 use bailiwick_node_cluster::control::ControlState;
 use bailiwick_node_users::{
-    AnswerMeaning, BEFORE_ANY_CHOICE, BuyerCensus, ChoicesInForce, DataOrigin, DataSource,
-    EventKind, StoredRequestFacts, UserAnswer, UserClaim, UserEvent, UserPrivacyState,
+    BEFORE_ANY_CHOICE, BuyerCensus, ChoicesInForce, DataOrigin, DataSource, EventKind, ImportClaim,
+    ImportedChoices, StoredRequestFacts, UserClaim, UserEvent, UserPrivacyState,
 };
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::ChangeOrigin;
@@ -63,8 +63,9 @@ enum RowOwner {
 /// The rows of one user in one call.
 #[derive(Default)]
 struct UserRows {
-    /// The home, the age and the consent that the rows state together.
+    /// The home and the age that the rows state together.
     stated: UserPrivacyState,
+    choices: ImportedChoices,
     /// The events, each with its line.
     events: Vec<(u32, UserEvent)>,
     /// The lines without an event.
@@ -257,7 +258,10 @@ impl ImportService {
         let owner = row.person.map(RowOwner::User).or(order.map(RowOwner::Order));
         let owner = owner.ok_or_else(|| Failure::invalid_field("person", "person is empty"))?;
         let mut rows = users.entry(owner).or_default();
-        rows.stated = rows.stated.merge(UserClaim::Import(&facts, row.choices))?;
+        let event_at = row.event.as_ref().and_then(|event| event.at);
+        let choices = ImportedChoices::from_row(row.choices, row.answered_at, event_at);
+        rows.stated = rows.stated.merge(UserClaim::ImportedFacts(&facts))?;
+        rows.choices.add_row(choices);
         let Some(event) = row.event else {
             rows.choice_lines.push(line);
             return Ok(());
@@ -271,8 +275,8 @@ impl ImportService {
         {
             // A consent would link counted events under an id that the app's erasure misses.
             rows = users.entry(RowOwner::User(subject)).or_default();
-            rows.stated =
-                rows.stated.merge(UserClaim::Import(&facts, select_refusals(row.choices)))?;
+            rows.stated = rows.stated.merge(UserClaim::ImportedFacts(&facts))?;
+            rows.choices.add_row(choices.select_refusals());
         }
         rows.currencies.check_event("", &event)?;
         if let Some(former) = row.former
@@ -294,8 +298,6 @@ impl ImportService {
         report: &mut ImportEventsResponse,
     ) -> Result<Option<(StoredRequestFacts, ChoicesInForce)>, Failure> {
         let users = &self.events.users;
-        let choices = rows.stated.to_imported_choices();
-        let consent = choices.consent.unwrap_or(Consent::None);
         let is_abroad = |facts: &StoredRequestFacts| {
             self.find_domain(&facts.home).as_ref() != Some(self.events.context.domain())
         };
@@ -307,44 +309,31 @@ impl ImportService {
         let Some(stated) = rows.stated.facts() else {
             return Ok(None);
         };
-        let refuses = consent.meaning() == AnswerMeaning::Refuses;
-        let has_refusal = rows.stated.has_refusal();
-        let refusals = select_refusals(choices);
-        let mut known = known.merge(UserClaim::Import(stated, ConsentChange::default()))?;
-        // An erasure stops a permission from before it, and no refusal.
-        for (is_stated, choices, requested_at) in [
-            (rows.stated.has_permission(), choices, BEFORE_ANY_CHOICE),
-            (has_refusal, refusals, self.events.context.now()),
-        ] {
-            if !is_stated {
-                continue;
-            }
-            let merged =
-                users.merge_choices(user, UserClaim::Import(stated, choices), requested_at);
-            known = match merged.await {
-                // A tombstone is later than any row's consent.
-                Err(failure) if failure.kind == ErrorKind::Stale => users
-                    .read_known(user)?
-                    .merge(UserClaim::Import(stated, ConsentChange::default()))?,
-                merged => merged?,
-            };
+        let had_age = known.minor_age();
+        let known = self.store_choices(user, rows.choices, known).await?;
+        let known = known.merge(UserClaim::ImportedFacts(stated))?;
+        if known.contradicts(rows.choices) {
+            let lines = rows.events.len() + rows.choice_lines.len();
+            report.conflicts = u32::try_from(lines).unwrap_or(u32::MAX);
         }
 
-        let in_force = known.check_access(DataOrigin::from_request(None)).choices;
-        if refuses && in_force.consent.meaning() == AnswerMeaning::Permits {
-            report.conflicts = u32::try_from(rows.events.len()).unwrap_or(u32::MAX);
-        }
-        if has_refusal {
-            users.share_choices(user).await?;
-        }
-        // Without a linked event, nothing else would store a child's age. An erased user's stays forgotten.
+        // A child's age is stored even if no event is linked, so that a later file can't make an adult of the child.
         let has_facts =
             stated.age_band != AgeBand::Unknown || stated.gpc == GlobalPrivacyControl::Sent;
-        if has_facts && !rows.choice_lines.is_empty() && !known.is_moved_or_erased() {
-            users.note_facts(user, stated, self.events.context.now(), true).await?;
+        let is_on_record =
+            has_facts && !rows.choice_lines.is_empty() && !known.is_moved_or_erased();
+        if let Some(facts) = known.facts()
+            && (is_on_record || known.minor_age() != had_age)
+        {
+            users.note_facts(user, facts, self.events.context.now(), true).await?;
         }
 
-        let consent = if rows.has_former_refusal && !refuses { Consent::Refused } else { consent };
+        let refusals = rows.choices.select_refusals().to_answers();
+        let consent = match refusals.consent {
+            Some(refusal) => refusal,
+            None if rows.has_former_refusal => Consent::Refused,
+            None => Consent::None,
+        };
         let line =
             DataOrigin { at: self.events.context.now(), source: DataSource::Import(consent) };
         let mut of_lines = known.check_access(line).choices;
@@ -352,6 +341,43 @@ impl ImportService {
         of_lines.sensitive = refusals.sensitive.unwrap_or(of_lines.sensitive);
         of_lines.toggle = refusals.toggle.unwrap_or(of_lines.toggle);
         Ok(known.facts().map(|facts| (facts.clone(), of_lines)))
+    }
+
+    /// Merges an import's choices into those that are `known`, and returns the result.
+    async fn store_choices(
+        &self,
+        user: &LocalUser,
+        choices: ImportedChoices,
+        mut known: UserPrivacyState,
+    ) -> Result<UserPrivacyState, Failure> {
+        let EventService { context, users, .. } = &*self.events;
+        let now = context.now();
+        let is_remembered =
+            user.shard.group.require_log_version(LogVersion::IMPORTED_ANSWERS).is_ok();
+        let refusals = choices.select_refusals();
+        let has_refusal = refusals.to_answers() != ConsentChange::default();
+        let has_others = refusals.to_answers() != choices.to_answers();
+
+        // An erasure stops a permission from before it, and no refusal.
+        for (is_stated, choices, requested_at) in
+            [(has_others, choices, BEFORE_ANY_CHOICE), (has_refusal, refusals, now)]
+        {
+            if !is_stated {
+                continue;
+            }
+            let claim = ImportClaim { choices, now, is_remembered };
+            let merged =
+                users.merge_choices(user, UserClaim::ImportedChoices(&claim), requested_at);
+            known = match merged.await {
+                // A tombstone is later than any row's consent.
+                Err(failure) if failure.kind == ErrorKind::Stale => users.read_known(user)?,
+                merged => merged?,
+            };
+        }
+        if has_refusal {
+            users.share_choices(user).await?;
+        }
+        Ok(known)
     }
 
     async fn import_rows(
@@ -392,8 +418,10 @@ impl ImportService {
             return Ok((report, StoredEvents::default()));
         }
         let policy = context.require_policy(&facts.home, &facts.location)?;
-        let request_facts = facts
-            .to_request_facts(rows.stated.check_access(DataOrigin::from_request(None)).choices);
+        let claim = ImportClaim { choices: rows.choices, now: context.now(), is_remembered: false };
+        let buyer = rows.stated.merge(UserClaim::ImportedChoices(&claim))?;
+        let request_facts =
+            facts.to_request_facts(buyer.check_access(DataOrigin::from_request(None)).choices);
         let decision = decide_with(&policy, &request_facts);
         let logged = DecisionSubject {
             operation: "import",
@@ -453,16 +481,7 @@ impl ImportService {
         let policy = context.require_policy(&facts.home, &facts.location)?;
         let request_facts = facts.to_request_facts(choices);
         let decision = decide_with(&policy, &request_facts);
-        // Rows that are only counted leave no trace of their user.
-        let is_linked = matches!(decision.linked_placement, EventPlacement::Linked(_));
-        let logged = DecisionSubject {
-            operation: "import",
-            user: is_linked.then_some(&user),
-            home: &facts.home,
-            location: &facts.location,
-        };
-        users.log_user_decision(logged, &request_facts, &decision)?;
-        let LocalUser { key, shard } = user;
+        let LocalUser { key, shard } = user.clone();
         if shard.group.require_log_version(LogVersion::EXPIRY).is_err() {
             let undos = rows.events.extract_if(.., |(_, event)| event.kind == EventKind::Undo);
             let lines = undos.map(|(line, _)| line).collect();
@@ -487,6 +506,19 @@ impl ImportService {
             link_cutoff: Some(now.plus_ms(-days * DAY_MS)),
             timeout: COMMAND_TIMEOUT,
         };
+
+        // Rows that are only counted, or forgotten, leave no trace of their user.
+        let is_linked = matches!(decision.linked_placement, EventPlacement::Linked(_))
+            && !pending.events.is_empty()
+            && !self.events.are_all_forgotten(&pending)?;
+        let logged = DecisionSubject {
+            operation: "import",
+            user: is_linked.then_some(&user),
+            home: &pending.facts.home,
+            location: &pending.facts.location,
+        };
+        users.log_user_decision(logged, &request_facts, &decision)?;
+
         self.events.remap_undo_item_ids(&mut pending)?;
         let marks =
             self.events.inherit_former_states(&mut pending, &rows.former, &mut orders).await?;
@@ -550,19 +582,6 @@ fn report_outcome(
     let codes: Vec<_> = decision.reasons.iter().map(|code| code.to_string()).collect();
     let reason = format!("the policy allows no storage ({})", codes.join(", "));
     report.leave_out(&reason, barred, lines_if_all(barred));
-}
-
-fn select_refusals(choices: ConsentChange) -> ConsentChange {
-    fn is_refusal(answer: &impl UserAnswer) -> bool {
-        answer.meaning() == AnswerMeaning::Refuses
-    }
-    ConsentChange {
-        consent: choices.consent.filter(is_refusal),
-        sensitive: choices.sensitive.filter(is_refusal),
-        toggle: choices.toggle.filter(is_refusal),
-        advertising: choices.advertising.filter(is_refusal),
-        notification: choices.notification.filter(is_refusal),
-    }
 }
 
 fn leave_out_all(reason: &str, lines: Vec<u32>, report: &mut ImportEventsResponse) {

@@ -353,9 +353,10 @@ impl EventService {
             decision = decide_with(&policy, &facts);
         }
 
+        let is_forgotten = self.are_all_forgotten(&pending)?;
         let subject = DecisionSubject {
             operation: "events",
-            user: user.home_record.as_ref(),
+            user: user.home_record.as_ref().filter(|_| !is_forgotten),
             home: caller.home(),
             location: &caller.location,
         };
@@ -516,7 +517,7 @@ impl EventService {
         match &placement {
             EventPlacement::None | EventPlacement::Aggregate => {}
             EventPlacement::Linked(domain) if domain == self.context.domain() => {
-                if !self.is_home(ctx.policy) {
+                if !self.is_home(ctx.policy) && !self.are_all_forgotten(pending)? {
                     is_guest_slice = self.notify_home(ctx).await?.is_merged_guest;
                 }
                 if injected_bug!(TellAbroad) {

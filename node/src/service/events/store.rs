@@ -9,8 +9,8 @@ use bailiwick_core::ids::ItemId;
 use bailiwick_core::pinned::Pinned;
 use bailiwick_core::policy::{Decision, EventPlacement, Signal};
 use bailiwick_node_users::{
-    CommandBuildError, CommandOutcome, CommandRefusal, CommandTime, CountingPolicy, EventKind,
-    UserEvent, decode_anonymous_outcome, retry_time,
+    CommandBuildError, CommandOutcome, CommandRefusal, CommandTime, CountingPolicy,
+    DataDisposition, EventKind, UserEvent, decode_anonymous_outcome, retry_time,
 };
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::{LineOutcome, LineState, MarkedLine};
@@ -159,6 +159,9 @@ impl EventService {
                 stored.has_lost_instructions = true
             }
         }
+        if decision.home_domain.as_ref() == Some(here) {
+            self.share_blocks(pending, &pending.events).await?;
+        }
         if pending.events.iter().any(|event| is_retraction(event.kind)) {
             Box::pin(self.share_retractions(pending, &mut stored.linked.0)).await?;
         }
@@ -240,6 +243,38 @@ impl EventService {
         if let Err(failure) = self.book_revenue(pending, &booked, &stored.linked.0.refunds).await {
             tracing::warn!(%failure, "failed to count revenue");
         }
+    }
+
+    /// Brings the blocks among these events to the other spellings of the user's id.
+    pub(super) async fn share_blocks(
+        &self,
+        pending: &PendingEvents,
+        events: &[UserEvent],
+    ) -> Result<(), RecordError> {
+        if !events.iter().any(|event| event.kind.is_instruction()) {
+            return Ok(());
+        }
+        let user = pending.user();
+        let when =
+            CommandTime { requested_at: pending.requested_at, proposed_at: self.context.now() };
+        finish_in_time(pending, Box::pin(self.users.share_blocks(&user, events, when))).await
+    }
+
+    /// Returns whether all events are from before the user's erasure or reset. They must then leave no trace of the user.
+    pub(super) fn are_all_forgotten(&self, pending: &PendingEvents) -> Result<bool, Failure> {
+        let is_possible = self.users.inspect_known(&pending.user(), |known| {
+            let is_late = |event: &UserEvent| {
+                known.check_access(pending.to_origin(event.at)).disposition == DataDisposition::Late
+            };
+            known.to_reset_notice().is_some() && !pending.events.iter().any(is_late)
+        })?;
+        if !is_possible {
+            return Ok(false);
+        }
+        let UserShard { builder, group, .. } = &pending.shard;
+        let when =
+            CommandTime { requested_at: pending.requested_at, proposed_at: self.context.now() };
+        Ok(builder.are_events_past(group.reader(), &pending.key, &pending.events, when)?)
     }
 
     pub(super) async fn store_instructions(

@@ -187,7 +187,8 @@ fn read_time(event: &v1::Event) -> Option<UnixMillis> {
 
 /// Returns the line without an event. An importer tells the lines of an export by their `age_assurance`.
 fn describe_user(subject: &Subject, home: String, known: &UserPrivacyState) -> v1::ImportedEvent {
-    let v1::Consent { consent, sensitive, toggle, purposes, .. } = known.to_consent();
+    let v1::Consent { consent, sensitive, toggle, purposes, answered_at, .. } =
+        known.to_dated_consent();
     let facts = known.facts();
     v1::ImportedEvent {
         person: subject.as_str().to_owned(),
@@ -199,6 +200,7 @@ fn describe_user(subject: &Subject, home: String, known: &UserPrivacyState) -> v
         sensitive: Some(sensitive).filter(|answer| answer != "unset"),
         toggle: Some(toggle).filter(|answer| answer != "unset"),
         purposes,
+        answered_at,
         ..v1::ImportedEvent::default()
     }
 }

@@ -103,7 +103,8 @@ impl UserService {
         export.guests = self.export_guests(&guests, guest_events.unwrap_or_default())?;
         let record = shard.read_user(&user.key)?;
         let record = self.context.open_local(&record)?;
-        export.consent = Some(self.consent_to_proto(caller, user, record.known.to_consent(), None));
+        let consent = record.known.to_dated_consent();
+        export.consent = Some(self.consent_to_proto(caller, user, consent, None));
         export.interests = Some(interests_to_proto(record.interests.clone(), None));
         export.blocked = record.blocked_items.iter().map(|block| block.item.to_string()).collect();
         export.visitor_slices = record.slices.iter().map(DomainId::to_string).collect();

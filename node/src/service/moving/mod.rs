@@ -95,7 +95,8 @@ impl UserService {
                 answer.unreachable.push(domain.to_string());
                 continue;
             };
-            former_homes.push(UserPrivacyState::from_handover(&migration)?);
+            let former = UserPrivacyState::from_handover(&migration)?;
+            former_homes.push(former.doubt_future_times(self.context.now()));
             ages.extend(migration.child.clone());
             migrations.extend((!migration.fingerprint.is_empty()).then_some((domain, migration)));
         }

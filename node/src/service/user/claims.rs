@@ -23,7 +23,7 @@ impl UserAccess {
     ) -> Result<UserPrivacyState, Failure> {
         let known =
             read::read_known_user(user.shard.group.reader(), &user.shard.cipher, &user.key)?;
-        self.context.open_local(&known).cloned()
+        Ok(self.context.open_local(&known)?.clone().doubt_future_times(self.context.now()))
     }
 
     /// Looks at the same, and opens the record only once for a request. It may lack a command that this replica is still
@@ -45,7 +45,8 @@ impl UserAccess {
         &self,
         user: &LocalUser,
     ) -> Result<UserPrivacyState, Failure> {
-        self.inspect_known(user, UserPrivacyState::clone)
+        let known = self.inspect_known(user, UserPrivacyState::clone)?;
+        Ok(known.doubt_future_times(self.context.now()))
     }
 
     /// Returns the knowledge about a user after the facts of a request.
@@ -99,7 +100,7 @@ impl UserAccess {
     }
 
     /// Stores facts that came without a linked event. `is_stored` says that the request itself has just made rows. Of an
-    /// unknown user, only a child's token is worth a row: a later import must not make an adult of it.
+    /// unknown user, only a child's new age is worth a row: a later import must not make an adult of it.
     pub(in crate::service) async fn note_facts(
         &self,
         user: &LocalUser,
@@ -108,7 +109,6 @@ impl UserAccess {
         is_stored: bool,
     ) -> Result<(), Failure> {
         let known = self.cached_privacy_state(user)?;
-        let is_from_child = stated.is_minor() && stated.stated_at.0 != 0;
         // A former home learns nothing more, unless it is stricter.
         let claim = if known.has_left() {
             UserClaim::RestrictOnly(stated)
@@ -116,6 +116,7 @@ impl UserAccess {
             UserClaim::Token(stated)
         };
         let merged = known.merge(claim)?;
+        let is_from_child = stated.is_minor() && merged.minor_age() != known.minor_age();
         if merged == known || !(is_stored || known.has_records() || is_from_child) {
             return Ok(());
         }

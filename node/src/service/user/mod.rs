@@ -1,6 +1,7 @@
 //! The services' way to a user: the shard, the consent and the profile, at home or abroad.
 
 pub(super) mod access;
+mod blocks;
 mod claims;
 pub(super) mod context;
 pub(super) mod joining;

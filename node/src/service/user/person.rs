@@ -10,7 +10,8 @@ use bailiwick_core::policy::{AgeBand, Consent, RequestFacts, Signal, SignalSet, 
 use bailiwick_node_users::crypto::UserKey;
 use bailiwick_node_users::read::{MergedUsers, RecordReader, read_merged_users};
 use bailiwick_node_users::{
-    ChoicesInForce, DataOrigin, StoredRequestFacts, UserClaim, UserPrivacyState, UserReadError,
+    ChoicesInForce, DataOrigin, StoredRequestFacts, UserClaim, UserPrivacyState, UserProfile,
+    UserReadError,
 };
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::outbox_record::Message;
@@ -152,6 +153,30 @@ impl UserAccess {
         self.tell_holders(user).boxed().await
     }
 
+    /// Checks that the caller may erase or reset all ids of a user. A device that keeps its guest id after a login may
+    /// serve another person next, so a guest's token must be from before that login.
+    pub(in crate::service) async fn check_right_to_delete(
+        &self,
+        caller: &VerifiedCaller,
+        user: &LocalUser,
+    ) -> Result<(), Failure> {
+        if caller.api_key.is_some() {
+            return Ok(());
+        }
+        let links = self.read_merged(user).await?;
+        let is_from_before =
+            caller.issued_at_max().is_some() && caller.issued_at_max() <= links.merged_at;
+        if links.is_renamed
+            || is_from_before
+            || self.find_account(user, links.account).await?.is_none()
+        {
+            return Ok(());
+        }
+        let message =
+            "this guest has logged in to an account; send the request with the account's token";
+        Err(Failure::new(ErrorKind::Refused, message))
+    }
+
     /// Deletes the history of all ids of a person, also abroad. Returns the log index and the number of the caller's events.
     pub(in crate::service) async fn reset_person(
         &self,
@@ -222,10 +247,17 @@ impl UserAccess {
             let is_abroad = after.minor_age() != before.minor_age()
                 && !record.slices.is_empty()
                 && !injected_bug!(KeepChildSlices);
-            let has_behavior = is_abroad || !record.profile.behavior.is_empty();
-            let has_opinions = is_abroad || !record.profile.explicit.is_empty();
+            // Destructured, so that a new part of the profile can't be forgotten here.
+            let UserProfile { explicit, behavior, older_items, follows, showings } =
+                &record.profile;
+            let has_behavior = is_abroad
+                || !behavior.is_empty()
+                || !older_items.is_empty()
+                || !showings.is_empty();
+            let has_opinions = is_abroad || !explicit.is_empty();
             if barred.contains(Signal::Behavior) && has_behavior
                 || barred.contains(Signal::Explicit) && has_opinions
+                || barred.contains(Signal::Follows) && !follows.is_empty()
             {
                 self.delete_history(guest, None, None).await?;
             }

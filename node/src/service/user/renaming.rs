@@ -1,6 +1,7 @@
 //! An import renames `Anna@x.com` to `anna@x.com`. The former id becomes a guest of the new one, and so do its own guests.
 //!
-//! An app may go on with either id. So the former one keeps its history, and a permission under one holds for both.
+//! An app may go on with either id. So the former one keeps its history, and a permission or a block under one holds
+//! for both.
 
 use bailiwick_base::injected_bug;
 use bailiwick_core::error_kind::ErrorKind;
@@ -67,6 +68,8 @@ impl UserAccess {
         let leaving = self.find_newest_id(&former.user).await?;
         let account = self.find_newest_id(&new.user).await?;
         if leaving.key == account.key {
+            // A link of release 0.7 has carried no blocks.
+            self.unite_blocks([&leaving, &account]).await?;
             return Ok(false);
         }
         let known = self.read_known(&leaving)?;
@@ -78,6 +81,7 @@ impl UserAccess {
         if !(known.has_records() || before.has_records() || is_news) || before.has_left() {
             return Ok(false);
         }
+        self.unite_blocks([&leaving, &account]).await?;
         let link = match self.join_ids(former, new, JoinCause::Rename, requested_at).await {
             // One of the two was erased meanwhile. The next import passes that on.
             Err(failure) if failure.kind == ErrorKind::Stale => None,

@@ -9,7 +9,6 @@ use std::future::ready;
 
 use bailiwick_auth::VerifiedToken;
 use bailiwick_base::injected_bug;
-use bailiwick_core::hash::sha256_of;
 use bailiwick_core::ids::{DomainId, Jurisdiction, UnixMillis};
 use bailiwick_core::limits;
 use bailiwick_node_users::read::{
@@ -22,10 +21,7 @@ use bailiwick_node_users::{
 };
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::users_command::Change;
-use bailiwick_proto::store::{
-    ChangeOrigin, DropSlice, EventRecord, MovingProfile, ResidentHome, UserRole,
-};
-use data_encoding::HEXLOWER;
+use bailiwick_proto::store::{ChangeOrigin, DropSlice, MovingProfile, ResidentHome, UserRole};
 
 use super::access::LocalUser;
 use crate::service::UserAccess;
@@ -189,7 +185,7 @@ impl UserAccess {
         };
         let profile = copy.read_profile().await?;
         copy.store_events().await?;
-        copy.store_blocks().await?;
+        self.copy_blocks(&copy.record.blocked_items, to).await?;
         copy.store_profile(profile).await?;
         if let Some(facts) = copy.record.known.facts() {
             let home = home.unwrap_or(&facts.home).clone();
@@ -272,27 +268,6 @@ impl SliceCopy<'_> {
         let is_rating = event.kind == EventKind::Dislike
             && self.record.blocked_items.iter().any(|block| block.item == event.item);
         self.is_wanted(event.at) && (is_rating || event.is_undone() || !event.kind.is_instruction())
-    }
-
-    async fn store_blocks(&self) -> Result<(), Failure> {
-        let LocalUser { key, shard } = &self.to.with_origin(ChangeOrigin::Outbox);
-        let mut blocks = Vec::new();
-        for block in &self.record.blocked_items {
-            let hash = sha256_of(format!("{} {}", block.at.0, block.item).as_bytes());
-            blocks.push(UserEvent::from_record(&EventRecord {
-                id: format!("moved-{:.32}", HEXLOWER.encode(&hash)),
-                item: block.item.to_string(),
-                kind: EventKind::Block.as_str().into(),
-                at_ms: block.at.0,
-                ..EventRecord::default()
-            })?);
-        }
-        for part in blocks.chunks(limits::EVENTS_MAX) {
-            let when = self.users.context.now().into();
-            let build = || shard.builder.record_instructions(shard.group.reader(), key, part, when);
-            self.users.commit_sealed(shard, &build).await?;
-        }
-        Ok(())
     }
 
     async fn store_profile(&self, mut profile: MovingProfile) -> Result<(), Failure> {

@@ -21,7 +21,7 @@ use super::{
 use crate::PurposeSwitches;
 use crate::crypto::{DEFAULT_TENANT, UserKey};
 use crate::records::command_batch::{CommandBatch, CommandWrites};
-use crate::records::consent::{ConsentPatch, DeclaredInterests, PrivacyChoices};
+use crate::records::consent::{ConsentPatch, DeclaredInterests, PatchContext, PrivacyChoices};
 use crate::records::outcome::{ApplyError, CommandOutcome, CommandRefusal};
 use crate::records::record_cipher::RecordCipher;
 use crate::records::schema::{FORMAT, UsersRecordKind};
@@ -74,6 +74,9 @@ pub(crate) fn apply_command(
     };
 
     let mut batch = CommandBatch::new(cipher, view, at);
+    if command.doubts_future_times {
+        batch.doubt_times_after(now);
+    }
     let refusal = match apply_change(&mut batch, command, now, restored_until) {
         Ok(outcome) => return Ok((batch.into_writes(), Ok(outcome))),
         Err(ApplyError::Refused(refusal)) => refusal,
@@ -220,14 +223,16 @@ fn change_user(
         return record_events(batch, &user, events, context, now);
     }
 
-    erasure.check_not_erased_since(requested_at)?;
+    if !(is_refusal(&body) && erasure.is_in_future(batch)) {
+        erasure.check_not_erased_since(requested_at)?;
+    }
     let mut writer = UserWriter::open_or_create(batch, &user, proposed_key, origin, None, now)?;
     if !is_staff_reply(&body) {
         writer.note_use(now);
     }
 
     let outcome = match body {
-        Body::Consent(change) => put_consent(batch, &mut writer, &change, now)?,
+        Body::Consent(change) => put_consent(batch, &mut writer, &change, &erasure, now)?,
         Body::Interests(interests) => put_interests(batch, &mut writer, interests, now)?,
         Body::Profile(profile) if version >= LogVersion::CHOICE_RECORD => transfer::add_profile(
             batch,
@@ -263,6 +268,11 @@ fn change_user(
 
 fn is_user_stored(batch: &CommandBatch<'_, '_>, user: &UserKey) -> bool {
     batch.contains_key(&UsersRecordKind::Key.user_record_key(user))
+}
+
+fn is_refusal(body: &Body) -> bool {
+    let Body::Consent(change) = body else { return false };
+    ConsentPatch::from_change(change).is_ok_and(|patch| patch.only_refuses())
 }
 
 /// Returns whether a change is only staff's reply to a complaint, which doesn't count as activity of the user.
@@ -360,6 +370,7 @@ fn put_consent(
     batch: &mut CommandBatch<'_, '_>,
     writer: &mut UserWriter,
     change: &ConsentChange,
+    erasure: &OpenTombstone,
     now: UnixMillis,
 ) -> Result<CommandOutcome, ApplyError> {
     let version = batch.log_version();
@@ -370,13 +381,23 @@ fn put_consent(
     if version < LogVersion::RECORD_OWNERS {
         patch.purposes = PurposeSwitches::default();
     }
+    if version < LogVersion::IMPORTED_ANSWERS {
+        patch.imported = None;
+    }
 
     let before = match writer.read_consent(batch)? {
         Some(stored) => PrivacyChoices::from_record(&stored)
             .map_err(|error| CommandRefusal::malformed(error.to_string()))?,
         None => PrivacyChoices::default(),
     };
-    let after = before.apply_patch(&patch, batch.log_index(), version, now)?;
+    let context = PatchContext {
+        revision: batch.log_index(),
+        version,
+        changed_at: now,
+        doubts_future_times: batch.doubts_future_times(),
+        is_erased: erasure.row().is_some_and(|row| row.wished_ms() > 0),
+    };
+    let after = before.apply_patch(&patch, context)?;
     let encoded = encode_consent(&after, version);
     if encoded != encode_consent(&before, version) {
         writer.put_consent(batch, encoded)?;

@@ -365,14 +365,10 @@ impl CommandBuilder {
         counting: CountingPolicy,
         when: impl Into<CommandTime>,
     ) -> Result<Pinned<Bytes>, CommandBuildError> {
-        let CommandTime { requested_at, proposed_at: now } = when.into();
+        let when = when.into();
+        let now = when.proposed_at;
         check_events(events)?;
-        let erasure = read_erasure_record(reader, &self.cipher, user, now)?;
-        let has = |key: &[u8]| reader.get(key).is_ok_and(|row| row.is_some());
-        // Replicas need not agree on what a proposer leaves out, so the newest rule holds here.
-        let arrival =
-            EventArrival { origin: self.origin, requested_at, log_version: LogVersion::NEWEST };
-        let is_erased = |event: &UserEvent| erasure.is_past(event, arrival, has);
+        let is_erased = self.read_past_test(reader, user, when)?;
         // A merged guest is no further person. Its account may be in another group, under another salt.
         // On the day of a rename, the former id may have counted already.
         let links = read_merged_users(reader, &self.cipher, user)?;
@@ -393,6 +389,33 @@ impl CommandBuilder {
             let witness = counting.to_witness().into();
             AggregateBody { events, baskets, witness, ..AggregateBody::default() }
         })
+    }
+
+    /// Returns whether an erasure or a reset makes the group drop all these events.
+    pub fn are_events_past(
+        &self,
+        reader: &RecordReader,
+        user: &UserKey,
+        events: &[UserEvent],
+        when: CommandTime,
+    ) -> Result<bool, UserReadError> {
+        let is_past = self.read_past_test(reader, user, when)?;
+        Ok(events.iter().all(is_past))
+    }
+
+    /// Returns the test by which a proposer tells the events from before a user's erasure or reset.
+    fn read_past_test<'a>(
+        &self,
+        reader: &'a RecordReader,
+        user: &UserKey,
+        CommandTime { requested_at, proposed_at }: CommandTime,
+    ) -> Result<impl Fn(&UserEvent) -> bool + use<'a>, UserReadError> {
+        let erasure = read_erasure_record(reader, &self.cipher, user, proposed_at)?;
+        let has = |key: &[u8]| reader.get(key).is_ok_and(|row| row.is_some());
+        // Replicas need not agree on what a proposer leaves out, so the newest rule holds here.
+        let arrival =
+            EventArrival { origin: self.origin, requested_at, log_version: LogVersion::NEWEST };
+        Ok(move |event: &UserEvent| erasure.is_past(event, arrival, has))
     }
 
     /// Adds to the cells of the report. The command has each `mark` only as a hash under the day's salt.
@@ -543,6 +566,7 @@ impl CommandBuilder {
             at_ms: now.0,
             tenant: DEFAULT_TENANT,
             change: Some(change),
+            doubts_future_times: true,
         };
         Pinned::new(self.cipher.home().clone(), command.encode_to_vec().into())
     }
@@ -551,5 +575,7 @@ impl CommandBuilder {
 /// Joins changes of users and aggregate events into one command. The leader gives it its time. It needs log version 16.
 pub fn share_commands<'a>(parts: impl Iterator<Item = &'a [u8]>) -> Bytes {
     let change = Some(Change::Shared(SharedCommands { parts: parts.map(Vec::from).collect() }));
-    UsersCommand { format: FORMAT, at_ms: 0, tenant: DEFAULT_TENANT, change }.encode_to_vec().into()
+    let command =
+        UsersCommand { format: FORMAT, tenant: DEFAULT_TENANT, change, ..UsersCommand::default() };
+    command.encode_to_vec().into()
 }

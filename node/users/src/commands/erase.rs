@@ -76,7 +76,9 @@ pub(crate) fn apply(
         now,
     )?;
     let time = RequestTime { stated: UnixMillis(change.asked_ms), lowered: requested_at };
-    CommandRefusal::check_request_time(time, |at| previous.check_not_erased_since(at))?;
+    if !previous.is_in_future(batch) {
+        CommandRefusal::check_request_time(time, |at| previous.check_not_erased_since(at))?;
+    }
     let previous = if batch.log_version() >= LogVersion::REPEATED_ERASURES {
         previous
     } else {
@@ -268,6 +270,7 @@ fn check_no_later_choice(
     requested_at: UnixMillis,
 ) -> Result<(), ApplyError> {
     match skip_damaged(writer.read_consent(batch))?.flatten() {
+        Some(consent) if batch.is_in_future(UnixMillis(consent.asked_ms)) => Ok(()),
         Some(consent) if requested_at.0 < consent.asked_ms => {
             Err(CommandRefusal::superseded().into())
         }

@@ -43,6 +43,14 @@ pub(super) fn apply(
     let tombstone = PendingTombstone::from_record(batch.cipher, &user, previous, row, dedup_key)?;
     let mut progress = ExpiryProgress::default();
     if let Some(mut writer) = UserWriter::open(batch, &user)? {
+        // A reset that another id or home passes on at once also takes what a wrong clock has dated.
+        let used_ms = writer.head.as_ref().and_then(|head| head.used_ms);
+        let until_ms = match used_ms {
+            Some(used_ms) if batch.precedes(UnixMillis(used_ms), UnixMillis(until_ms)) => {
+                until_ms.max(used_ms)
+            }
+            _ => until_ms,
+        };
         if writer.has_event_rows() {
             writer.convert(batch, now)?;
             progress.outcome.is_unfinished = true;

@@ -28,11 +28,16 @@ pub(super) fn keep_wishes(
     match (body, origin) {
         // A wrong file is a main reason to go back. Only what it forbids stays.
         (Body::Consent(change), ChangeOrigin::Import) => {
-            ConsentPatch::from_change(change).is_ok_and(|patch| !patch.has_permission())
+            let patch = ConsentPatch::from_change(change).ok();
+            let Some(refusals) = patch.and_then(ConsentPatch::select_refusals) else {
+                return false;
+            };
+            *change = refusals.to_change();
+            true
         }
         // The link by which another id has passed a permission on may be undone.
         (Body::Consent(change), ChangeOrigin::Link) => ConsentPatch::from_change(change)
-            .is_ok_and(|patch| patch.carried_times.is_some() || patch.without_refusals().is_none()),
+            .is_ok_and(|patch| patch.carried_times.is_some() || patch.only_refuses()),
         (Body::Merged(link), _) => !is_of_rename(link, origin, log_version),
         (Body::Events(linked), ChangeOrigin::Import) => {
             linked.events.retain(|event| event.kind == EventKind::Block.as_str());

@@ -69,9 +69,11 @@ impl StoredUndos {
     }
 
     /// Returns whether a later undo has taken back all events of this kind and item.
-    pub(super) fn covers_event(&self, event: &UserEvent) -> bool {
+    pub(super) fn covers_event(&self, batch: &CommandBatch<'_, '_>, event: &UserEvent) -> bool {
         let covers = |undo: &UserEvent| {
-            !undo.is_undone() && undo.target_kind() == event.kind && event.at < undo.at
+            !undo.is_undone()
+                && undo.target_kind() == event.kind
+                && !batch.precedes(undo.at, event.at)
         };
         self.list_undos(event.item.as_str()).iter().any(covers)
     }
@@ -176,7 +178,7 @@ impl<'a> UndoableEvents<'a> {
         }
         let undone = events.extract_if(.., |event| {
             request.is_of_kind(event)
-                && meant_id.as_ref().map_or(event.at <= undo.at, |id| *id == event.id)
+                && meant_id.as_ref().map_or(batch.precedes(event.at, undo.at), |id| *id == event.id)
         });
         let undone: Vec<_> = undone.collect();
         // An entry outlives its events.
@@ -235,8 +237,7 @@ impl<'a> UndoableEvents<'a> {
         }
         if target.kind.is_instruction() {
             let undoes_all_blocks = target.kind == EventKind::Block && target.event.is_none();
-            let since = if undoes_all_blocks { i64::MIN } else { oldest.0 };
-            blocks.remove_block(batch, &undo.item, since..=i64::MAX)?;
+            blocks.remove_block(batch, &undo.item, |at| undoes_all_blocks || at >= oldest)?;
             for event in holding {
                 if matches!(event.kind, EventKind::Block | EventKind::Dislike) {
                     blocks.add_block(batch, event)?;

@@ -142,8 +142,8 @@ impl LaterChanges {
         })
     }
 
-    fn supersede(&self, event: &UserEvent) -> bool {
-        if self.undos.covers_event(event) {
+    fn supersede(&self, batch: &CommandBatch<'_, '_>, event: &UserEvent) -> bool {
+        if self.undos.covers_event(batch, event) {
             return true;
         }
 
@@ -153,7 +153,8 @@ impl LaterChanges {
             return true;
         }
 
-        event.undo.is_none() && self.last_blocks.get(&event.item).is_some_and(|at| *at > event.at)
+        let last_block = self.last_blocks.get(&event.item);
+        event.undo.is_none() && last_block.is_some_and(|at| !batch.precedes(*at, event.at))
     }
 }
 
@@ -183,7 +184,7 @@ pub(super) fn apply(
         let is_stored = writer.has_event(batch, &event.id)?;
         let is_moved_undo = is_moved_undo(batch, writer.origin, event);
         let is_duplicate = is_stored && !is_moved_undo && !injected_bug!(CountTwice);
-        let may_be_new = !is_duplicate && !later_changes.supersede(event);
+        let may_be_new = !is_duplicate && !later_changes.supersede(batch, event);
         if !orders.admit_event(batch, writer, event, may_be_new, &mut outcome)? {
             outcome.duplicates += 1;
             continue;
@@ -295,7 +296,8 @@ fn update_profile(
             blocks.add_block(batch, event)?;
         }
         EventKind::Unblock => {
-            let was_blocked = blocks.remove_block(batch, &event.item, i64::MIN..=event.at.0)?;
+            let was_blocked =
+                blocks.remove_block(batch, &event.item, |at| batch.precedes(at, event.at))?;
             if was_blocked {
                 profile.remove_rejection(event);
             }

@@ -7,7 +7,7 @@ use bailiwick_core::policy::{
 use bailiwick_core::time::DAY_MS;
 use bailiwick_proto::store::EarlierAnswers;
 
-use super::PurposeSwitches;
+use super::{PurposeSwitches, is_impossible};
 use crate::{AnswerMeaning, PrivacyChoices, UserAnswer};
 
 /// No event waits longer in a buffer.
@@ -106,6 +106,15 @@ impl ChoiceHistory {
         }
         let choices = ChoicesInForce { purposes: PurposeSwitches::default(), ..choices };
         self.0.push(HistoryEntry { choices, until });
+    }
+
+    /// Lets the choices that end at an impossible time end at `replacement`.
+    pub(super) fn replace_impossible_times(&mut self, replacement: UnixMillis, now: UnixMillis) {
+        for entry in &mut self.0 {
+            if is_impossible(entry.until, now) {
+                entry.until = replacement;
+            }
+        }
     }
 
     /// Returns the choices at a time, if they have changed since.

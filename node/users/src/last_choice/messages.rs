@@ -7,6 +7,7 @@ use bailiwick_proto::store::{ConsentRecord, PurposeSwitch};
 use bailiwick_proto::v1;
 use prost::Message as _;
 
+use super::future_times::UNKNOWN_TIME;
 use super::{DataOrigin, PurposeSwitches, UserPrivacyState};
 use crate::consent_receipt::ReceiptFacts;
 use crate::{AnswerMeaning, AnswerTimes, CommandRefusal, ConsentPatch, PrivacyChoices, UserAnswer};
@@ -18,6 +19,14 @@ fn hide_unreadable<E>(_: E) -> CommandRefusal {
 
 fn refusal_to_text(answer: Option<impl UserAnswer + ToString>) -> Option<String> {
     answer.filter(|it| it.meaning() == AnswerMeaning::Refuses).map(|it| it.to_string())
+}
+
+/// Returns the time of an answer in RFC 3339, if there is an answer and its time is known.
+fn date_answer(answer: impl UserAnswer, at: UnixMillis) -> Option<String> {
+    if answer.meaning() == AnswerMeaning::Unanswered || at <= UNKNOWN_TIME {
+        return None;
+    }
+    jiff::Timestamp::from_millisecond(at.0).ok().map(|time| time.to_string())
 }
 
 fn parse_refusal<T: UserAnswer + std::str::FromStr>(
@@ -37,11 +46,31 @@ impl ConsentPatch {
             purposes: self.purposes.select(|_, it| it.toggle.meaning() != AnswerMeaning::Refuses),
             ..self
         };
-        let has_answer = patch.consent.is_some()
-            || patch.sensitive.is_some()
-            || patch.toggle.is_some()
-            || patch.purposes != PurposeSwitches::default();
-        has_answer.then_some(patch)
+        patch.has_answer().then_some(patch)
+    }
+
+    /// Returns whether each answer of this change is a refusal.
+    pub fn only_refuses(&self) -> bool {
+        self.without_refusals().is_none()
+    }
+
+    /// Returns the refusals of this change, if it has any.
+    pub(crate) fn select_refusals(self) -> Option<Self> {
+        let patch = Self {
+            consent: self.consent.filter(|it| it.meaning() == AnswerMeaning::Refuses),
+            sensitive: self.sensitive.filter(|it| it.meaning() == AnswerMeaning::Refuses),
+            toggle: self.toggle.filter(|it| it.meaning() == AnswerMeaning::Refuses),
+            purposes: self.purposes.select_off(),
+            ..self
+        };
+        patch.has_answer().then_some(patch)
+    }
+
+    fn has_answer(&self) -> bool {
+        self.consent.is_some()
+            || self.sensitive.is_some()
+            || self.toggle.is_some()
+            || self.purposes != PurposeSwitches::default()
     }
 
     /// Returns the refusals of this change, for another home.
@@ -83,6 +112,23 @@ impl UserPrivacyState {
     /// Returns the answers as the user has given them.
     pub fn to_consent(&self) -> v1::Consent {
         self.choices.to_proto()
+    }
+
+    /// Returns the answers for an export, with the times at which the user gave them.
+    pub fn to_dated_consent(&self) -> v1::Consent {
+        let own = &self.choices;
+        let date_switch = |purpose| {
+            own.purposes.get(purpose).and_then(|switch| date_answer(switch.toggle, switch.at))
+        };
+        let times = v1::ChoiceTimes {
+            consent: date_answer(own.consent, own.answered_at.consent),
+            sensitive: date_answer(own.sensitive, own.answered_at.sensitive),
+            toggle: date_answer(own.toggle, own.answered_at.toggle),
+            advertising: date_switch(ListPurpose::Advertising),
+            notification: date_switch(ListPurpose::Notification),
+        };
+        let answered_at = (times != v1::ChoiceTimes::default()).then_some(times);
+        v1::Consent { answered_at, ..own.to_proto() }
     }
 
     /// Returns what a receipt tells other domains, for a token that was issued by that time.

@@ -6,6 +6,7 @@
 //!
 //! The user's last choice wins. If the order of two choices is unknown, the stricter one wins.
 
+mod future_times;
 mod imported;
 mod in_force;
 mod messages;
@@ -18,8 +19,9 @@ use bailiwick_core::policy::{
     AgeAssurance, AgeBand, Consent, GlobalPrivacyControl, PersonalizationToggle, SensitiveConsent,
 };
 use bailiwick_proto::store::UserRole;
-use bailiwick_proto::validate::ConsentChange;
 
+pub(crate) use self::future_times::{is_impossible, is_present};
+pub use self::imported::{ImportClaim, ImportedChoices};
 pub(crate) use self::in_force::ChoiceHistory;
 pub use self::in_force::ChoicesInForce;
 use self::purposes::DatedToggle;
@@ -103,8 +105,10 @@ pub enum UserClaim<'a> {
     Token(&'a StoredRequestFacts),
     /// The facts from a caller who may not correct them, such as a mailing list. They can only make things stricter.
     RestrictOnly(&'a StoredRequestFacts),
-    /// The facts and the choices from an import.
-    Import(&'a StoredRequestFacts, ConsentChange),
+    /// The facts from an import.
+    ImportedFacts(&'a StoredRequestFacts),
+    /// The choices from an import.
+    ImportedChoices(&'a ImportClaim),
     /// The user's state in their former home domain, which sends it when they move here.
     Arrival(&'a UserPrivacyState),
     /// The user's state in another home domain. Only its restrictions are merged.
@@ -129,6 +133,7 @@ pub enum UserClaim<'a> {
         requested_at: UnixMillis,
         /// Whether these records are a visitor slice that the sender already knows about.
         is_known_slice: bool,
+        now: UnixMillis,
     },
 }
 
@@ -144,15 +149,16 @@ impl UserPrivacyState {
             UserClaim::App(patch) => merged.merge_choice(patch)?,
             UserClaim::Token(facts) => merged.merge_facts(facts),
             UserClaim::RestrictOnly(facts) => merged.merge_stricter_facts(facts),
-            UserClaim::Import(facts, choices) => merged.merge_import(facts, choices),
+            UserClaim::ImportedFacts(facts) => merged.merge_imported_facts(facts),
+            UserClaim::ImportedChoices(import) => merged.merge_imported_choices(import),
             UserClaim::Arrival(former) => {
                 merged.merge_all_answers(former, self.has_left());
                 merged.choices.left_at = None;
             }
             UserClaim::FormerId(former) => merged.merge_all_answers(former, true),
             UserClaim::FalseLink => merged.withdraw_permissions(),
-            UserClaim::Erasure { requested_at, is_known_slice } => {
-                self.check_erasure(requested_at, is_known_slice)?;
+            UserClaim::Erasure { requested_at, is_known_slice, now } => {
+                self.check_erasure(requested_at, is_known_slice, now)?;
             }
             UserClaim::Departure(at) => merged.end_permissions(at),
             UserClaim::Account(account) => merged.follow_account(account),
@@ -220,9 +226,20 @@ impl UserPrivacyState {
         self.choices.revision
     }
 
-    /// Returns whether the user has made a choice after `requested_at`. The shard would refuse a request from that time.
-    pub fn has_chosen_after(&self, requested_at: UnixMillis) -> bool {
-        self.choices.requested_at > requested_at
+    /// Returns whether any answer is a permission.
+    pub fn has_permission(&self) -> bool {
+        self.choices.list_meanings().any(|meaning| meaning == AnswerMeaning::Permits)
+    }
+
+    /// Returns whether any answer is a refusal.
+    pub fn has_refusal(&self) -> bool {
+        self.choices.has_refusal()
+    }
+
+    /// Returns whether the user has made a choice after `requested_at`. The shard would refuse an erasure from that
+    /// time. A choice from the future does not count.
+    pub fn has_chosen_after(&self, requested_at: UnixMillis, now: UnixMillis) -> bool {
+        requested_at < self.choices.requested_at && self.choices.requested_at <= now
     }
 
     /// Returns whether the user is an account, and so can't be merged into another user as a guest.
@@ -253,14 +270,16 @@ impl UserPrivacyState {
         &self,
         requested_at: UnixMillis,
         is_known_slice: bool,
+        now: UnixMillis,
     ) -> Result<(), CommandRefusal> {
-        let became_resident =
-            !is_known_slice && self.facts_stated_at().is_some_and(|at| at > requested_at);
+        let is_later = |at| requested_at < at && !is_impossible(at, now);
+        let became_resident = !is_known_slice && self.facts_stated_at().is_some_and(is_later);
         let is_outdated = match self.choices.left_at {
-            Some(left_at) => left_at > requested_at.plus_ms(limits::CLOCK_SKEW_MS_MAX),
-            None => became_resident || self.has_chosen_after(requested_at),
+            Some(left_at) => is_later(left_at.plus_ms(-limits::CLOCK_SKEW_MS_MAX)),
+            None => became_resident || self.has_chosen_after(requested_at, now),
         };
-        let is_erased_since = self.tombstone.is_some_and(|times| times.asked_ms > requested_at.0);
+        let is_erased_since =
+            self.tombstone.is_some_and(|times| is_later(UnixMillis(times.asked_ms)));
 
         if is_outdated || is_erased_since {
             return Err(CommandRefusal::superseded());
@@ -272,6 +291,12 @@ impl UserPrivacyState {
         self.merge_refusals(&account.choices, RefusalRule::Always);
         self.merge_minor_age(account);
         self.merge_history_deletion(account);
+        // The erasure has missed a renamed id if their link came later.
+        if let Some(erased_at) = account.erased_at
+            && self.newest_id.is_some()
+        {
+            self.choices.end_permissions_before(erased_at);
+        }
         if let Some(left_at) = account.choices.left_at {
             self.end_permissions(left_at);
         }
@@ -378,6 +403,9 @@ impl UserPrivacyState {
             own.purposes.set(purpose, DatedToggle { at, ..switch });
         }
 
+        if let Some(imported) = patch.imported {
+            own.imported = imported;
+        }
         if let Some(times) = patch.carried_times {
             own.answered_at = times.answered_at;
             own.left_at = times.left_at;
@@ -493,6 +521,19 @@ impl PrivacyChoices {
             let toggle = switch.toggle.without_permission();
             self.purposes.set(purpose, DatedToggle { toggle, ..switch });
         }
+    }
+
+    /// Ends the permissions from before an erasure.
+    fn end_permissions_before(&mut self, erased_at: UnixMillis) {
+        let at = &mut self.answered_at;
+        end_permission_before(&mut self.consent, &mut at.consent, erased_at);
+        end_permission_before(&mut self.sensitive, &mut at.sensitive, erased_at);
+        end_permission_before(&mut self.toggle, &mut at.toggle, erased_at);
+        for (purpose, mut switch) in self.purposes.iter() {
+            end_permission_before(&mut switch.toggle, &mut switch.at, erased_at);
+            self.purposes.set(purpose, switch);
+        }
+        self.requested_at = self.requested_at.max(self.last_answered_at());
     }
 
     /// Calls `merge` with both switches of each purpose that `other` has set, and keeps the result.
@@ -616,10 +657,20 @@ impl AnswerPrecedence {
             *own_at = former_at.max(*own_at);
         }
 
-        if *own_at < self.erased_at && own.meaning() != AnswerMeaning::Refuses {
-            *own = own.without_permission();
-            *own_at = self.erased_at;
-        }
+        end_permission_before(own, own_at, self.erased_at);
+    }
+}
+
+/// Opens a question again, unless the user has refused, or has answered since the erasure. It gets the erasure's time, so
+/// that no older permission fills it.
+fn end_permission_before<T: UserAnswer>(
+    answer: &mut T,
+    at: &mut UnixMillis,
+    erased_at: UnixMillis,
+) {
+    if *at < erased_at && answer.meaning() != AnswerMeaning::Refuses {
+        *answer = answer.without_permission();
+        *at = erased_at;
     }
 }
 

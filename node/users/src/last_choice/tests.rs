@@ -2,6 +2,8 @@
 
 use bailiwick_core::policy::{PersonalizationToggle as Toggle, Service};
 
+use bailiwick_proto::validate::{ChoiceTimes, ConsentChange};
+
 use super::*;
 
 fn choose(known: &UserPrivacyState, consent: &str, at: i64) -> UserPrivacyState {
@@ -75,7 +77,7 @@ fn only_a_later_token_with_an_age_makes_a_child_an_adult() {
     let [late, silent, later] = [late, silent, later].map(|(age, at)| state_age(age, at));
     assert_eq!(age_after(UserClaim::Token(&late)), "13");
     assert_eq!(age_after(UserClaim::Token(&silent)), "13");
-    assert_eq!(age_after(UserClaim::Import(&later, state_consent(Consent::Granted))), "13");
+    assert_eq!(age_after(UserClaim::ImportedFacts(&later)), "13");
     assert_eq!(age_after(UserClaim::Token(&later)), "18+");
 }
 
@@ -130,9 +132,7 @@ fn an_imports_refusal_under_an_erased_id_reaches_its_new_name() {
     let erased =
         UserPrivacyState { erased_at: Some(UnixMillis(50)), ..UserPrivacyState::default() };
     let renamed = UserPrivacyState::default().merge(UserClaim::FormerId(&erased)).unwrap();
-    let facts = state_age("18+", 0);
-    let former =
-        erased.merge(UserClaim::Import(&facts, state_consent(Consent::Withdrawn))).unwrap();
+    let former = import(&erased, state_consent(Consent::Withdrawn));
     let merged = renamed.merge(UserClaim::Guest(&former)).unwrap();
     assert_eq!(merged.choices.consent, Consent::Withdrawn);
     let permitted = choose(&merged, "granted", 60).merge(UserClaim::Guest(&former)).unwrap();
@@ -152,9 +152,8 @@ fn a_false_link_withdraws_what_a_stranger_may_have_answered_until_the_next_answe
     for answer in ["granted", "none"] {
         let withdrawn = withdraw(&choose(&refuser, answer, 7));
         assert_eq!(withdrawn.choices.consent, Consent::Withdrawn);
-        let imported = withdrawn
-            .merge(UserClaim::Import(&state_age("18+", 0), state_consent(Consent::Granted)));
-        assert_eq!(imported.unwrap().choices.consent, Consent::Withdrawn);
+        let imported = import(&withdrawn, state_consent(Consent::Granted));
+        assert_eq!(imported.choices.consent, Consent::Withdrawn);
         assert_eq!(choose(&withdrawn, "granted", 8).choices.consent, Consent::Granted);
     }
 }
@@ -165,7 +164,6 @@ fn state_consent(consent: Consent) -> ConsentChange {
 
 #[test]
 fn an_import_brings_each_refusal_and_lifts_none() {
-    let facts = state_age("18+", 0);
     let off = Some(PersonalizationToggle::Off);
     let refusals = ConsentChange {
         sensitive: Some(SensitiveConsent::No),
@@ -182,12 +180,110 @@ fn an_import_brings_each_refusal_and_lifts_none() {
         notification: on,
         ..state_consent(Consent::Granted)
     };
-    let import =
-        |user: UserPrivacyState, choices| user.merge(UserClaim::Import(&facts, choices)).unwrap();
+    let list_meanings = |user: UserPrivacyState| user.choices.list_meanings().collect::<Vec<_>>();
 
-    assert_eq!(import(UserPrivacyState::default(), permissions).to_imported_choices(), permissions);
-    for order in [[refusals, permissions], [permissions, refusals]] {
-        let user = order.into_iter().fold(UserPrivacyState::default(), import);
-        assert_eq!(user.to_imported_choices(), refusals);
+    let nobody = UserPrivacyState::default();
+    assert_eq!(list_meanings(import(&nobody, permissions)), [AnswerMeaning::Permits; 5]);
+    for [first, second] in [[refusals, permissions], [permissions, refusals]] {
+        let user = import(&import(&nobody, first), second);
+        assert_eq!(list_meanings(user), [AnswerMeaning::Refuses; 5]);
+
+        let mut rows = ImportedChoices::from_row(first, ChoiceTimes::default(), None);
+        rows.add_row(ImportedChoices::from_row(second, ChoiceTimes::default(), None));
+        assert_eq!(rows.to_answers(), refusals);
     }
+}
+
+const IMPORTED_AT: UnixMillis = UnixMillis(100);
+
+fn import(user: &UserPrivacyState, row: ConsentChange) -> UserPrivacyState {
+    import_rows(user, ImportedChoices::from_row(row, ChoiceTimes::default(), None))
+}
+
+fn import_rows(user: &UserPrivacyState, choices: ImportedChoices) -> UserPrivacyState {
+    let claim = ImportClaim { choices, now: IMPORTED_AT, is_remembered: true };
+    user.merge(UserClaim::ImportedChoices(&claim)).unwrap()
+}
+
+/// Returns a stored user who has consented in an app at the time 50.
+fn build_consenting_user() -> UserPrivacyState {
+    choose(&UserPrivacyState { has_records: true, ..UserPrivacyState::default() }, "granted", 50)
+}
+
+#[test]
+fn a_file_that_changes_to_a_refusal_ends_a_consent_and_the_same_file_again_does_not() {
+    let withdrawn = state_consent(Consent::Withdrawn);
+    for earlier in [Consent::Granted, Consent::None] {
+        let anna = import(&build_consenting_user(), state_consent(earlier));
+        let anna = import(&anna, withdrawn);
+        assert_eq!(anna.choices.consent, Consent::Withdrawn);
+        assert_eq!(anna.choices.answered_at.consent, IMPORTED_AT);
+
+        // Another file, which says nothing about her consent, is no change.
+        let anna = import(&choose(&anna, "granted", 101), state_consent(Consent::None));
+        assert_eq!(import(&anna, withdrawn), anna);
+    }
+}
+
+#[test]
+fn a_first_refusal_ends_a_consent_only_if_its_time_or_its_event_is_later() {
+    for (answered_ms, event_ms, expected) in [
+        (None, None, Consent::Granted),
+        (None, Some(40), Consent::Granted),
+        (None, Some(60), Consent::Withdrawn),
+        (Some(40), Some(60), Consent::Granted),
+        (Some(60), None, Consent::Withdrawn),
+        (Some(900), None, Consent::Withdrawn),
+    ] {
+        let times = ChoiceTimes { consent: answered_ms.map(UnixMillis), ..ChoiceTimes::default() };
+        let row = state_consent(Consent::Withdrawn);
+        let rows = ImportedChoices::from_row(row, times, event_ms.map(UnixMillis));
+        let anna = import_rows(&build_consenting_user(), rows);
+        assert_eq!(anna.choices.consent, expected, "{answered_ms:?} {event_ms:?}");
+        assert_eq!(anna.contradicts(rows), expected == Consent::Granted);
+
+        let anna = choose(&anna, "granted", 101);
+        assert_eq!(import_rows(&anna, rows), anna, "the same file overrides no newer consent");
+    }
+}
+
+#[test]
+fn an_imported_consent_fills_its_own_open_question() {
+    let nobody = UserPrivacyState::default();
+    let at = UnixMillis(5);
+    let switch = |advertising, toggle| {
+        let purposes = PurposeSwitches::new(advertising, None, at);
+        let patch = ConsentPatch { purposes, toggle, requested_at: at, ..ConsentPatch::default() };
+        nobody.merge(UserClaim::App(&patch)).unwrap()
+    };
+    for (user, expected) in [
+        (switch(Some(Toggle::On), None), Consent::Granted),
+        (switch(Some(Toggle::Off), None), Consent::Granted),
+        (switch(None, Some(Toggle::Off)), Consent::None),
+        (choose(&nobody, "none", 5), Consent::None),
+        (UserPrivacyState { erased_at: Some(at), ..nobody.clone() }, Consent::None),
+    ] {
+        let imported = import(&user, state_consent(Consent::Granted));
+        assert_eq!(imported.choices.consent, expected, "{user:?}");
+    }
+}
+
+#[test]
+fn an_erasure_ends_the_consent_of_an_id_that_is_linked_later() {
+    let erased =
+        UserPrivacyState { erased_at: Some(UnixMillis(50)), ..UserPrivacyState::default() };
+    let granted = state_consent(Consent::Granted);
+    let newest_id = Some(UserKey::from_bytes([1; 32]));
+    let renamed = UserPrivacyState { newest_id, ..import(&UserPrivacyState::default(), granted) };
+    let linked = renamed.merge(UserClaim::Account(&erased)).unwrap();
+    assert_eq!(import(&linked, granted).choices.consent, Consent::None);
+}
+
+#[test]
+fn a_consent_from_the_future_outranks_no_refusal_under_another_id() {
+    let now = UnixMillis(100);
+    let account = choose(&UserPrivacyState::default(), "granted", 1_000_000);
+    let guest = choose(&UserPrivacyState::default(), "withdrawn", 90);
+    let merged = account.doubt_future_times(now).merge(UserClaim::Guest(&guest)).unwrap();
+    assert_eq!(merged.choices.consent, Consent::Withdrawn);
 }

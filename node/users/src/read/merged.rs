@@ -23,6 +23,8 @@ pub struct MergedUsers {
     pub is_renamed: bool,
     /// The id under which a renamed one counts. A false link of release 0.6 has left only `account`, and that is void.
     pub newest_id: Option<UserKey>,
+    /// The time of a guest's last login.
+    pub merged_at: Option<UnixMillis>,
     /// The time at which an import last renamed an id to this one.
     pub renamed_at: Option<UnixMillis>,
 }
@@ -39,7 +41,7 @@ pub fn read_merged_users(
     }
     let rows = UserReader::open(reader, cipher, user, HeadDetail::Choices)?;
     let Some(rows) = rows else { return Ok(MergedUsers::default()) };
-    let MergedRecord { account, guests, first_guest, is_renamed, renamed_ms, .. } =
+    let MergedRecord { account, guests, first_guest, is_renamed, merged_ms, renamed_ms, .. } =
         rows.read_record(UsersRecordKind::Merged)?.unwrap_or_default();
     // Before log version 16, the head names no newest id.
     let is_checked = reader.log_version() >= LogVersion::CHECKED_LINKS;
@@ -48,6 +50,7 @@ pub fn read_merged_users(
     Ok(MergedUsers {
         account,
         newest_id: if is_checked { rows.head.newest_id } else { account.filter(|_| is_renamed) },
+        merged_at: merged_ms.map(UnixMillis),
         renamed_at: renamed_ms.map(UnixMillis),
         is_renamed,
         first_guest: first_guest.and_then(to_key),

@@ -2,9 +2,8 @@
 //! block out.
 
 use std::collections::BTreeMap;
-use std::ops::RangeInclusive;
 
-use bailiwick_core::ids::ItemId;
+use bailiwick_core::ids::{ItemId, UnixMillis};
 use bailiwick_core::limits::BLOCKED_ITEMS_MAX;
 use bailiwick_proto::store::{Block, BlocksRecord};
 use prost::Message as _;
@@ -68,17 +67,17 @@ impl<'k> BlockedItemsBuilder<'k> {
         Ok(())
     }
 
-    /// Takes back the block of an item, if it was made within these times. Returns whether it did.
+    /// Takes back the block of an item, if `is_meant` accepts its time. Returns whether it did.
     pub(crate) fn remove_block(
         &mut self,
         batch: &CommandBatch<'_, '_>,
         item: &ItemId,
-        made_ms: RangeInclusive<i64>,
+        is_meant: impl Fn(UnixMillis) -> bool,
     ) -> Result<bool, ApplyError> {
         let part = self.part_of(item);
         let Some(row) = self.load_parts_once(batch)?.get_mut(&part) else { return Ok(false) };
         let is_taken_back =
-            |block: &Block| block.item == item.as_str() && made_ms.contains(&block.at_ms);
+            |block: &Block| block.item == item.as_str() && is_meant(UnixMillis(block.at_ms));
         let Some(at) = row.blocks.iter().position(is_taken_back) else { return Ok(false) };
         row.blocks.remove(at);
         self.changed_parts.push(part);

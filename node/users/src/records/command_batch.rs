@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::{Bound, RangeInclusive};
 
+use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::limits::VALUE_BYTES_MAX;
 use bailiwick_proto::store::{Sealed, SealedRecord};
 use bailiwick_raft::store::machine::{CommandPosition, KeyValue, StateView};
@@ -14,6 +15,7 @@ use super::outcome::{ApplyError, CommandRefusal};
 use super::record_cipher::{RecordCipher, decode_record};
 use super::schema::{FORMAT, VersionedRecord};
 use crate::crypto::{DataKey, RowNonce, SealContext};
+use crate::last_choice::{is_impossible, is_present};
 
 /// The records of a command before they are written. A command that is refused half-way drops the batch, and
 /// nothing has changed.
@@ -23,6 +25,8 @@ pub(crate) struct CommandBatch<'a, 'v> {
     applied_at: CommandPosition,
     writes: BTreeMap<Vec<u8>, Option<Bytes>>,
     sealed_records: u32,
+    /// The command's time, if it doubts the stored times after that.
+    doubts_after: Option<UnixMillis>,
 }
 
 /// The records that a command writes.
@@ -34,7 +38,37 @@ impl<'a, 'v> CommandBatch<'a, 'v> {
         view: &'a StateView<'v>,
         applied_at: CommandPosition,
     ) -> Self {
-        Self { cipher, view, applied_at, writes: BTreeMap::new(), sealed_records: 0 }
+        Self {
+            cipher,
+            view,
+            applied_at,
+            writes: BTreeMap::new(),
+            sealed_records: 0,
+            doubts_after: None,
+        }
+    }
+
+    /// Makes the command doubt the stored times after `now`, if the log's version has that rule.
+    pub(crate) fn doubt_times_after(&mut self, now: UnixMillis) {
+        self.doubts_after = (self.log_version() >= LogVersion::FUTURE_TIMES).then_some(now);
+    }
+
+    pub(crate) fn doubts_future_times(&self) -> bool {
+        self.doubts_after.is_some()
+    }
+
+    /// Returns whether a stored time lies in the future, and so stops no refusal and no erasure.
+    pub(crate) fn is_in_future(&self, stored: UnixMillis) -> bool {
+        self.doubts_after.is_some_and(|now| stored > now)
+    }
+
+    /// Returns whether something stored happened no later than an act at `at`. Whatever a wrong clock has dated
+    /// precedes an act of the present.
+    pub(crate) fn precedes(&self, stored: UnixMillis, at: UnixMillis) -> bool {
+        stored <= at
+            || self
+                .doubts_after
+                .is_some_and(|now| is_impossible(stored, now) && is_present(at, now))
     }
 
     /// Returns the log index of the command.

@@ -5,7 +5,7 @@ use bailiwick_core::limits;
 use bailiwick_core::policy::{
     ClosedEnum as _, Consent, ParseEnumError, PersonalizationToggle, SensitiveConsent,
 };
-use bailiwick_proto::store::{ConsentChange, ConsentRecord, InterestsRecord};
+use bailiwick_proto::store::{ConsentChange, ConsentRecord, ImportedRefusals, InterestsRecord};
 use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
 
@@ -39,6 +39,8 @@ pub struct PrivacyChoices {
     pub(crate) left_at: Option<UnixMillis>,
     pub(crate) purposes: PurposeSwitches,
     pub(crate) earlier: ChoiceHistory,
+    /// The last answers of imports. A file that repeats its refusal overrides no later permission.
+    pub(crate) imported: ImportedRefusals,
 }
 
 impl Default for PrivacyChoices {
@@ -55,6 +57,7 @@ impl Default for PrivacyChoices {
             left_at: None,
             purposes: PurposeSwitches::default(),
             earlier: ChoiceHistory::default(),
+            imported: ImportedRefusals::default(),
         }
     }
 }
@@ -85,6 +88,7 @@ impl PrivacyChoices {
             requested_at: UnixMillis(row.asked_ms),
             purposes: PurposeSwitches::from_rows(&row.purposes)?,
             earlier: ChoiceHistory::from_rows(&row.earlier)?,
+            imported: row.imported.unwrap_or_default(),
         })
     }
 
@@ -100,6 +104,7 @@ impl PrivacyChoices {
             changed_ms: self.changed_at.0,
             purposes: self.purposes.to_rows(),
             earlier: self.earlier.to_rows(),
+            imported: Some(self.imported).filter(|it| *it != ImportedRefusals::default()),
             asked_ms: self.requested_at.0,
         }
     }
@@ -121,6 +126,18 @@ impl PrivacyChoices {
             .contains(&AnswerMeaning::Permits)
     }
 
+    /// Returns the meaning of each answer, including the switches of single purposes.
+    pub(crate) fn list_meanings(&self) -> impl Iterator<Item = AnswerMeaning> {
+        let switches = self.purposes.iter().map(|(_, switch)| switch.toggle.meaning());
+        [self.consent.meaning(), self.sensitive.meaning(), self.toggle.meaning()]
+            .into_iter()
+            .chain(switches)
+    }
+
+    pub(crate) fn has_refusal(&self) -> bool {
+        self.list_meanings().any(|meaning| meaning == AnswerMeaning::Refuses)
+    }
+
     /// Returns the state after `patch`. A patch that changes nothing keeps the revision.
     ///
     /// # Errors
@@ -128,14 +145,19 @@ impl PrivacyChoices {
     pub(crate) fn apply_patch(
         &self,
         patch: &ConsentPatch,
-        revision: u64,
-        version: LogVersion,
-        changed_at: UnixMillis,
+        context: PatchContext,
     ) -> Result<Self, CommandRefusal> {
-        // An edge whose clock is ahead must not block later changes at other edges.
-        let requested_at =
-            if patch.requested_at.0 == 0 { changed_at } else { patch.requested_at.min(changed_at) };
-        let known = UserPrivacyState { choices: self.clone(), ..UserPrivacyState::default() };
+        let PatchContext { revision, version, changed_at, doubts_future_times, is_erased } =
+            context;
+        let mut known = UserPrivacyState { choices: self.clone(), ..UserPrivacyState::default() };
+        let requested_at = if doubts_future_times {
+            known.choices.date_patch(patch, is_erased, changed_at)?
+        } else if patch.requested_at.0 == 0 {
+            changed_at
+        } else {
+            // An edge whose clock is ahead must not block later changes at other edges.
+            patch.requested_at.min(changed_at)
+        };
         let merge =
             |requested_at| known.merge(UserClaim::App(&ConsentPatch { requested_at, ..*patch }));
         let time = RequestTime { stated: patch.requested_at, lowered: requested_at };
@@ -170,8 +192,21 @@ impl PrivacyChoices {
                 answered_at: merged.answered_at,
                 left_at: merged.left_at,
             }),
+            imported: Some(merged.imported).filter(|new| *new != self.imported),
         })
     }
+}
+
+/// The command in which a patch is applied.
+#[derive(Clone, Copy)]
+pub(crate) struct PatchContext {
+    /// The command's log index.
+    pub(crate) revision: u64,
+    pub(crate) version: LogVersion,
+    pub(crate) changed_at: UnixMillis,
+    pub(crate) doubts_future_times: bool,
+    /// Whether the user has ever asked for an erasure.
+    pub(crate) is_erased: bool,
 }
 
 fn parse_optional_time(ms: i64) -> Option<UnixMillis> {
@@ -194,6 +229,8 @@ pub struct ConsentPatch {
     pub requested_at: UnixMillis,
     /// The timestamps of the answers, if the patch comes from a move or an import.
     pub carried_times: Option<CarriedTimes>,
+    /// The last answers of imports, if an import changes them.
+    pub imported: Option<ImportedRefusals>,
 }
 
 /// The timestamps that a patch brings from a move or an import.
@@ -227,6 +264,7 @@ impl ConsentPatch {
             carried_times: AnswerTimes::from_stored(&change.answered_ms).map(|answered_at| {
                 CarriedTimes { answered_at, left_at: change.left_ms.and_then(parse_optional_time) }
             }),
+            imported: change.imported,
         };
         patch.validate()
     }
@@ -243,6 +281,7 @@ impl ConsentPatch {
                 .unwrap_or_default(),
             purposes: self.purposes.to_rows(),
             left_ms: self.carried_times.and_then(|times| Some(times.left_at?.0)),
+            imported: self.imported,
         }
     }
 

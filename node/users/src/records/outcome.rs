@@ -67,9 +67,13 @@ impl CommandRefusal {
     ) -> Result<T, E> {
         check(lowered).or_else(|_| {
             check(stated.max(lowered))?;
-            Err(Self { is_clock_behind: true, ..Self::new(UsersRefusal::Late, CLOCK_BEHIND) }
-                .into())
+            Err(Self::clock_behind().into())
         })
+    }
+
+    /// Returns the refusal of a request whose place in time can't be told until the clocks agree.
+    pub(crate) fn clock_behind() -> Self {
+        Self { is_clock_behind: true, ..Self::new(UsersRefusal::Late, CLOCK_BEHIND) }
     }
 
     pub(crate) fn erased() -> Self {

@@ -14,6 +14,7 @@ use bailiwick_proto::store::{
 };
 use bailiwick_raft::types::LogVersion;
 
+use super::command_batch::CommandBatch;
 use super::counters::day_of;
 use super::event::{EventKind, UserEvent};
 use super::outcome::CommandRefusal;
@@ -160,6 +161,11 @@ impl OpenTombstone {
     /// Refuses a command that was built in another erasure epoch. It may carry an erased key.
     pub(crate) fn check_epoch(&self, change: &PersonChange) -> Result<(), CommandRefusal> {
         if change.life == self.erasure_epoch() { Ok(()) } else { Err(CommandRefusal::erased()) }
+    }
+
+    /// Returns whether a clock that was ahead has dated the erasure.
+    pub(crate) fn is_in_future(&self, batch: &CommandBatch<'_, '_>) -> bool {
+        self.row.as_ref().is_some_and(|row| batch.is_in_future(UnixMillis(row.asked_ms)))
     }
 
     /// Refuses a request that was made before the erasure.

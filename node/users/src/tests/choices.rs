@@ -2,7 +2,7 @@
 
 use bailiwick_core::pinned::LocalDomain;
 use bailiwick_core::policy::SensitiveConsent;
-use bailiwick_proto::store::{Expire, MovingProfile};
+use bailiwick_proto::store::{ChangeOrigin, Expire, MovingProfile};
 
 use super::retention::{KEEP_ALL, days_ago, expire};
 use super::undo::undo;
@@ -191,4 +191,21 @@ fn an_undo_takes_an_entry_whose_event_has_expired_and_no_other_id_brings_it_back
     replica.add_profile("anna", moving).unwrap();
     assert_eq!(replica.read_profile("anna"), UserProfile::default());
     assert_eq!(replica.record_events("anna", &[test_event("new", "tent", "like")]).accepted, 1);
+}
+
+#[test]
+fn a_restore_keeps_the_refusals_of_an_imported_line_and_drops_its_permissions() {
+    let mut replica = UsersReplica::new();
+    replica.restore_until(days_ago(1));
+    let switches = [PersonalizationToggle::Off, PersonalizationToggle::On];
+    let [advertising, notification] = switches.map(Some);
+    let purposes = PurposeSwitches::new(advertising, notification, BEFORE_ANY_CHOICE);
+    let line = ConsentPatch { purposes, ..consent(Consent::Granted) };
+    let import = replica.builder.with_origin(ChangeOrigin::Import);
+    let command = import.put_consent(&replica.reader(), &test_user_key("anna"), line, NOW);
+    replica.apply(command.unwrap()).unwrap();
+
+    let anna = replica.read_known("anna");
+    assert!(!anna.has_permission());
+    assert_eq!(anna.choices.purposes.name_off(), ["advertising"]);
 }

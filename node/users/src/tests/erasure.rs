@@ -507,6 +507,7 @@ proptest! {
 #[test]
 fn a_leader_whose_clock_is_behind_refuses_no_choice_and_no_erasure_for_good() {
     let mut replica = UsersReplica::new();
+    replica.group.log_version = LogVersion::RELEASE_0_7;
     let anna = test_user_key("anna");
     let choose = |replica: &UsersReplica, answer, when: CommandTime| {
         let patch = ConsentPatch {

@@ -23,6 +23,7 @@ use crate::crypto::SealError;
 mod anonymous_events;
 mod baskets;
 mod choices;
+mod clocks;
 mod division;
 mod erasure;
 mod key_renewal;
@@ -89,6 +90,8 @@ fn a_choice_that_comes_late_does_not_undo_a_later_one() {
     assert_eq!((late.code, late.kind()), (UsersRefusal::Late, ErrorKind::Stale));
     assert_eq!(put(Consent::Refused, 1_000), Ok(Consent::Refused), "asked again, it is the same");
     // The clock of one edge is an hour ahead. Changes at other edges still count.
+    assert_eq!(put(Consent::Withdrawn, -3_600_000), Ok(Consent::Withdrawn));
+    assert_eq!(put(Consent::Granted, 0), Ok(Consent::Granted));
     assert_eq!(put(Consent::Granted, -3_600_000), Ok(Consent::Granted));
     assert_eq!(put(Consent::Withdrawn, 0), Ok(Consent::Withdrawn));
 }

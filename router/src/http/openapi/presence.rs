@@ -10,8 +10,8 @@ use schemars::generate::SchemaSettings;
 use serde_json::{Map, Value, json};
 
 /// The records that programs send in bulk. They declare no `null`, which would change the types of released clients.
-const SCHEMAS_WITHOUT_NULL: [&str; 5] =
-    ["Event", "FormerIdentity", "ImportedEvent", "Item", "SkuDetails"];
+const SCHEMAS_WITHOUT_NULL: [&str; 6] =
+    ["ChoiceTimes", "Event", "FormerIdentity", "ImportedEvent", "Item", "SkuDetails"];
 
 /// Returns the names of the schemas that requests use.
 fn list_request_schemas() -> BTreeSet<String> {
