@@ -278,7 +278,8 @@ test("a person sees their data, corrects them and contests a list, and an office
 });
 
 test("a person who has consented only as a guest is told so, and corrects what the guest has kept", async (t) => {
-  const [account, guest] = ["gina", "gina-device"].map((sub) => runDev(folder, "token", "--sub", sub).stdout.trim());
+  const account = runDev(folder, "token", "--sub", "gina").stdout.trim();
+  const guest = runDev(folder, "token", "--sub", "gina-device", "--guest").stdout.trim();
   await callAsUser("PUT", "/v1/me/consent", { consent: "granted" }, guest);
   await callAsUser("POST", "/v1/events", { events: [{ id: "1", item: "dune", kind: "like" }] }, guest);
   await callAsUser("POST", "/v1/me/merge", { token: guest }, account);

@@ -33,7 +33,7 @@ server.on("request", provider.callback());
 
 let cluster, router;
 before(async () => {
-  cluster = await startCluster(folder, "--data", "none", "--issuer", issuer);
+  cluster = await startCluster(folder, "--data", "none", "--issuer", issuer, "--scopes", "policy:read");
   const section = `url = "${origin}"\nissuer = "${issuer}"\nclient_secret_file = "secret"\nparameters.resource = "urn:law"`;
   const settings = readFileSync(`${folder}/.bailiwick/routers/eu/router.toml`, "utf8")
     .replace(/^listen.*\n.*/, `listen = "127.0.0.1:0"\nadmin_listen = "${new URL(origin).host}"`)

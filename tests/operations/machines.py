@@ -107,7 +107,8 @@ class Network:
 
     def join_command(self, name, line):
         home = self.folder / name
-        return self.command(name, "join", line, "--dir", home / "etc", "--data-dir", home / "data")
+        folders = ["--dir", home / "etc", "--data-dir", home / "data"]
+        return self.command(name, "join", line, *folders, "--bind", "0.0.0.0")
 
     def join(self, name, line, **env):
         if name not in self.names:

@@ -19,6 +19,7 @@ mod erasure;
 mod event_batches;
 mod everyday_input;
 mod feedback;
+mod imported_choices;
 mod last_choice;
 mod lists;
 mod merge;
@@ -32,17 +33,21 @@ mod report;
 mod shop;
 
 use bailiwick_tests::catalog;
-use bailiwick_tests::cluster::{Cluster, ClusterMode};
+use bailiwick_tests::cluster::{Cluster, ClusterMode, PATIENT_NODES, PATIENT_ROUTERS};
 use tokio::sync::OnceCell;
 
 const BINARY: &str = env!("CARGO_BIN_EXE_bailiwick-under-test");
+
+/// Lets the stories merge marked and unmarked guests. `tests/operations/test_serve.py` tries the default.
+const UNMARKED_GUESTS: (&str, &str) = ("BAILIWICK_NODE_TOKENS__ONLY_MARKED_GUESTS", "false");
 
 static CLUSTER: OnceCell<Cluster> = OnceCell::const_new();
 
 /// Returns the cluster with the test catalog. The first story that asks starts it.
 async fn cluster() -> &'static Cluster {
     let start = || async {
-        let cluster = Cluster::start(BINARY, ClusterMode::SingleProcess);
+        let settings = [PATIENT_ROUTERS, PATIENT_NODES, UNMARKED_GUESTS];
+        let cluster = Cluster::start_with_settings(BINARY, ClusterMode::SingleProcess, &settings);
         catalog::load(&cluster).await;
         cluster
     };

@@ -8,6 +8,7 @@
 //! data/               the node's data
 //! ```
 
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use bailiwick_base::config_file::read_config_file;
@@ -32,6 +33,7 @@ pub struct ServeFolder {
 struct RouterPorts {
     listen: String,
     admin_listen: String,
+    trust: Option<PathBuf>,
     tls: Option<TlsTable>,
     console: Option<ConsoleTable>,
 }
@@ -55,6 +57,9 @@ fn listen_to_dial(listen: &str) -> String {
 }
 
 impl ServeFolder {
+    /// The refusal of a command in a copy whose settings still lead to its original.
+    pub const UNSTARTED_COPY: &str = "this folder is a copy, and its commands would change the original: first start `bailiwick serve` in it, with its own --port";
+
     /// Returns the paths below `root`.
     pub fn new(root: &Path) -> Self {
         Self { root: root.to_owned() }
@@ -118,7 +123,30 @@ impl ServeFolder {
         if !file.exists() {
             return Err(ClientError::Usage("wait until `bailiwick serve` says that it is ready"));
         }
-        read_config_file(&file, "BAILIWICK_ROUTER_").map_err(ClientError::file_error(&file))
+        let ports: RouterPorts =
+            read_config_file(&file, "BAILIWICK_ROUTER_").map_err(ClientError::file_error(&file))?;
+        if ports.trust.as_deref().is_some_and(|trust| self.is_in_other_folder(trust)) {
+            return Err(ClientError::Usage(Self::UNSTARTED_COPY));
+        }
+        Ok(ports)
+    }
+
+    /// Returns whether the router's trust is that of another folder. A start of `serve` corrects the paths of a copy.
+    fn is_in_other_folder(&self, trust: &Path) -> bool {
+        let identify = |dir: &Path| dir.metadata().ok().map(|found| (found.dev(), found.ino()));
+        let router_dir =
+            trust.parent().filter(|dir| dir.is_absolute() && dir.ends_with("keys/router"));
+        router_dir
+            .and_then(identify)
+            .is_some_and(|named| Some(named) != identify(&self.router_dir()))
+    }
+
+    /// Checks that the folder is no copy whose settings still name the ports of its original.
+    ///
+    /// # Errors
+    /// [`ClientError`] if it is one.
+    pub fn check_started_here(&self) -> Result<(), ClientError> {
+        if self.router_config().exists() { self.read_ports().map(drop) } else { Ok(()) }
     }
 
     /// Creates a client of the router, without a token.

@@ -9,6 +9,7 @@ mod close;
 mod compact;
 mod folder;
 mod init;
+mod installation;
 mod invite;
 mod keys;
 mod local_operator;
@@ -28,6 +29,7 @@ pub(crate) use self::args::{ClusterArgs, StatusArgs};
 pub(crate) use self::backup::{
     BackupArgs, RestoreArgs, RestoreOptions, fill_empty_seeds, restore_invited,
 };
+pub(crate) use self::installation::TrialMark;
 pub(crate) use self::invite::split_router_line;
 pub(crate) use self::local_operator::{LocalInvitee, LocalOperator};
 pub(crate) use self::server_keys::KeyArgs;

@@ -21,6 +21,7 @@ use tonic::transport::Channel;
 
 use super::args::AccessArgs;
 use super::folder::OperatorFolder;
+use super::installation::Installation;
 use super::roster::RosterNode;
 use super::survey::{ClusterSurvey, choose_survey};
 use crate::setup::{OperationError, print_line};
@@ -45,6 +46,7 @@ pub(super) struct OperatorSession {
     pub(super) verifier: Arc<PeerVerifier>,
     channels: ChannelFactory,
     first_contact: Option<HostAddress>,
+    installation: Installation,
 }
 
 fn with_timeout<T>(message: T) -> tonic::Request<T> {
@@ -120,11 +122,12 @@ impl OperatorSession {
         folder: OperatorFolder,
         credentials: TlsCredentials,
     ) -> Result<Self, OperationError> {
+        let installation = Installation::from_folder(&folder)?;
         let verifier = PeerVerifier::new(&folder.bundle)?;
         let credentials = Arc::new(credentials);
         verifier.add_revocations(&folder.read_roster(&folder.domain)?.revocations());
         let channels = ChannelFactory::new(Arc::clone(&verifier), credentials, CONNECT_TIMEOUT);
-        Ok(Self { folder, verifier, channels, first_contact: access.node.clone() })
+        Ok(Self { folder, verifier, channels, first_contact: access.node.clone(), installation })
     }
 
     /// Also talks to nodes whose certificates have ended. Such a session must send no secret.
@@ -137,6 +140,9 @@ impl OperatorSession {
     }
 
     pub(super) fn list_contacts(&self) -> Result<Vec<HostAddress>, OperationError> {
+        if let Installation::Isolated(own) = &self.installation {
+            return Ok(vec![self.first_contact.clone().unwrap_or_else(|| own.clone())]);
+        }
         let known = self.folder.read_roster(&self.folder.domain)?.nodes.into_values();
         Ok(self
             .first_contact
@@ -155,6 +161,7 @@ impl OperatorSession {
         address: &HostAddress,
         peer: ExpectedPeer,
     ) -> Result<OperationsClient<Channel>, OperationError> {
+        self.installation.check_contact(address)?;
         Ok(OperationsClient::new(self.channels.create_channel(address.clone(), peer)?))
     }
 
@@ -189,6 +196,10 @@ impl OperatorSession {
             return Err(OperationError::refused(
                 "no node is known: name one with --node HOST:7100",
             ));
+        }
+        // If the folder may call none of them, that is the reason to tell.
+        if contacts.iter().all(|node| self.installation.check_contact(node).is_err()) {
+            contacts.iter().try_for_each(|node| self.installation.check_contact(node))?;
         }
         let asked: FuturesUnordered<_> = contacts.into_iter().map(|node| self.ask(node)).collect();
         let asked = asked.inspect(|answer| {

@@ -3,7 +3,7 @@
 //! Every step can be repeated. The mark of the invitation is written last, and with it the command only serves.
 
 use std::fs::{self, Permissions};
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
@@ -62,9 +62,9 @@ pub(crate) struct JoinTarget {
     /// It also corrects the name of a node that has joined, and then needs no line.
     #[arg(long)]
     pub(crate) host: Option<String>,
-    /// The IP address to listen on.
-    #[arg(long, default_value = "0.0.0.0")]
-    pub(crate) bind: IpAddr,
+    /// The IP address to listen on. Without it, a node listens on all addresses, and a router, which has no TLS yet, on 127.0.0.1.
+    #[arg(long)]
+    pub(crate) bind: Option<IpAddr>,
     /// A router's own public address, such as https://paris.example.org. Without it, the domain's address applies.
     /// It also changes the address of a router that has joined, and then needs no line.
     #[arg(long, value_name = "URL", value_parser = parse_edge_url)]
@@ -216,7 +216,7 @@ impl JoinTarget {
         }
         let joiner = Joiner {
             target: self,
-            layout: self.choose_layout(&invitation)?,
+            layout: self.choose_layout(&invitation, role)?,
             identity: ProcessIdentity { role, ..invited.identity().clone() },
             invitation,
         };
@@ -248,7 +248,11 @@ impl JoinTarget {
         Ok(role)
     }
 
-    fn choose_layout(&self, invitation: &Invitation) -> Result<MachineLayout, OperationError> {
+    fn choose_layout(
+        &self,
+        invitation: &Invitation,
+        role: ProcessRole,
+    ) -> Result<MachineLayout, OperationError> {
         let absolute = |path: &Path| std::path::absolute(path).map_err(FileError::io("find", path));
         let dir = absolute(&self.dir)?;
         let data_dir = absolute(&self.data_dir)?;
@@ -260,7 +264,10 @@ impl JoinTarget {
         let told =
             self.host.clone().or(Some(invitation.host.clone()).filter(|host| !host.is_empty()));
         let host = told.unwrap_or_else(read_host_name);
-        Ok(MachineLayout { dir, data_dir, host, bind: self.bind })
+        // A node's ports demand a certificate, while a router's would carry keys and histories in clear text.
+        let default_ip =
+            if role == ProcessRole::Node { Ipv4Addr::UNSPECIFIED } else { Ipv4Addr::LOCALHOST };
+        Ok(MachineLayout { dir, data_dir, host, bind: self.bind.unwrap_or(default_ip.into()) })
     }
 }
 
@@ -388,10 +395,23 @@ impl Joiner<'_> {
                 &self.config_file(),
                 &format!("# `bailiwick config {}` explains every setting.\n{config}", own.role),
             )?;
+            self.explain_opening();
         } else if own.role == ProcessRole::Router {
             replace_router_nodes(&self.config_file(), &config, &nodes)?;
         }
         Ok(())
+    }
+
+    /// Says how to open the public port of a new router, unless a flag or a variable has chosen its address.
+    fn explain_opening(&self) {
+        let is_chosen =
+            self.target.bind.is_some() || std::env::var_os("BAILIWICK_ROUTER_LISTEN").is_some();
+        if self.identity.role == ProcessRole::Router && !is_chosen {
+            eprintln!(
+                "Only this machine reaches the router. To open it, add the table [tls] to {}, and change `listen` there to 0.0.0.0. Behind a proxy with TLS, join with --bind 0.0.0.0.",
+                self.config_file().display()
+            );
+        }
     }
 
     /// Lets a restore use the place in its line. A try that has failed leaves settings with the wrong one.

@@ -42,7 +42,7 @@ pub(crate) struct StandaloneArgs {
     /// The router's port, 8080 by default. The console has PORT+1000, and the node +2000 (UDP), +2100 and +2200.
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=63_335))]
     pub(super) port: Option<u16>,
-    /// The IP address to listen on, 0.0.0.0 by default. The console and the metrics stay on localhost.
+    /// The IP address to listen on. Without it, the router's port opens to other machines only with TLS. The console and the metrics stay on localhost.
     #[arg(long)]
     pub(super) bind: Option<IpAddr>,
     /// The name under which further nodes reach this machine. The default is its host name.

@@ -35,6 +35,9 @@ impl ServePlan {
         }
         for address in settings.list_addresses() {
             lines.extend(address.list_warnings(client.has_tls()));
+            if !self.node_ip.is_loopback() && !client.has_tls() {
+                lines.extend(address.explain_opening());
+            }
         }
         lines.extend(self.list_tls_warnings(&settings));
         match copy_kind {

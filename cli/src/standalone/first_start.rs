@@ -3,6 +3,7 @@
 //! Only these steps read the root key, so they run in a process that ends before the serving begins. Each can be
 //! repeated.
 
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
@@ -14,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::plan::ServePlan;
 use super::wait_until_ready;
-use crate::cluster::LocalInvitee;
+use crate::cluster::{LocalInvitee, TrialMark};
 use crate::machine::JoinTarget;
 use crate::serve::{STOP_TIMEOUT, load_node_config, start_node};
 use crate::setup::OperationError;
@@ -72,6 +73,9 @@ impl ServePlan {
         if !args.restore {
             write_hosted_packs(&operator.trust_dir(), &self.domain, &self.hosted)?;
         }
+        if !args.trial {
+            TrialMark::new(&folder.pki_dir()).remove()?;
+        }
         self.save_settings()?;
         let node = self.describe_invitee(&folder.node_dir(), self.node_port())?;
         let restore = args.restore.then(|| args.restore_options.clone());
@@ -80,7 +84,7 @@ impl ServePlan {
         for dir in [folder.keys_dir(), folder.data_dir()] {
             durable::create_private_dir(&dir).map_err(FileError::io("create", &dir))?;
         }
-        self.join_into(folder.node_dir(), &line).await?;
+        self.join_into(folder.node_dir(), self.node_ip, &line).await?;
         if args.restore && !self.has_data() {
             return Err(OperationError::refused(
                 "a node of the domain still writes the backup: stop it first, or add --trial",
@@ -94,7 +98,7 @@ impl ServePlan {
         wait_until_ready(node.admin_address(), READY_WAIT_MAX).await?;
         let router = self.describe_invitee(&self.folder.router_dir(), self.listen.port())?;
         let line = self.operator.invite_router(router, &self.location).await?;
-        self.join_into(self.folder.router_dir(), &line).await?;
+        self.join_into(self.folder.router_dir(), self.listen.ip(), &line).await?;
         self.save_settings()?;
         self.operator.create_operator_key().await
     }
@@ -114,13 +118,13 @@ impl ServePlan {
         Ok(LocalInvitee { region, name, host: self.host.clone(), port })
     }
 
-    async fn join_into(&self, dir: PathBuf, line: &str) -> Result<(), OperationError> {
+    async fn join_into(&self, dir: PathBuf, ip: IpAddr, line: &str) -> Result<(), OperationError> {
         let data_dir = self.folder.data_dir();
         let target = JoinTarget {
             dir,
             data_dir,
             host: None,
-            bind: self.listen.ip(),
+            bind: Some(ip),
             edge: None,
             adds_console: false,
         };

@@ -14,7 +14,7 @@ use toml::Value;
 use super::StandaloneArgs;
 use super::ports::choose_console_port;
 use super::settings_file::SettingsFile;
-use crate::cluster::LocalOperator;
+use crate::cluster::{LocalOperator, TrialMark};
 use crate::setup::OperationError;
 use crate::setup::places::{find_domain, find_hosted_packs};
 use crate::setup::settings::{
@@ -22,7 +22,6 @@ use crate::setup::settings::{
 };
 
 const NODE_PORT_OFFSET: u16 = 2000;
-const SCOPES_OF_USERS: [&str; 4] = ["recommend", "events", "person", "guardian"];
 
 pub(super) struct ServePlan {
     pub(super) args: StandaloneArgs,
@@ -33,6 +32,8 @@ pub(super) struct ServePlan {
     pub(super) hosted: BTreeSet<Jurisdiction>,
     /// The router's public port.
     pub(super) listen: SocketAddr,
+    /// The address of the node's ports, which demand a certificate.
+    pub(super) node_ip: IpAddr,
     pub(super) host: String,
     /// True at the first start of a copied folder.
     pub(super) is_new_copy: bool,
@@ -60,6 +61,21 @@ impl ProcessSettings {
 
     fn find_listen(&self) -> Option<SocketAddr> {
         self.router.find_text("listen")?.to_socket_addrs().ok()?.min()
+    }
+
+    fn find_node_ip(&self) -> Option<IpAddr> {
+        Some(self.node.find_text("listen.edge")?.to_socket_addrs().ok()?.min()?.ip())
+    }
+
+    /// Returns the address of the public port. Without TLS, only `--bind` opens a new one to other machines.
+    fn choose_public_ip(&self, args: &StandaloneArgs, node_ip: IpAddr) -> IpAddr {
+        let former = self.find_listen().map_or(Ipv4Addr::LOCALHOST.into(), |listen| listen.ip());
+        let adds_tls = args.tls_key.is_some() && !self.router.table.contains_key("tls");
+        match args.bind {
+            Some(ip) => ip,
+            None if adds_tls && former.is_loopback() => node_ip,
+            None => former,
+        }
     }
 
     fn find_host(&self) -> Option<&str> {
@@ -91,6 +107,10 @@ impl ServePlan {
         args.restore_options.is_trial = args.trial;
         let root = std::path::absolute(&args.dir).map_err(FileError::io("find", &args.dir))?;
         let folder = ServeFolder::new(&root.canonicalize().unwrap_or(root));
+        // A trial that fails must not leave a folder whose commands reach the real cluster.
+        if args.trial && folder.pki_dir().is_dir() && check_empty(&folder.data_dir()).is_ok() {
+            TrialMark::new(&folder.pki_dir()).write()?;
+        }
         let stored = ProcessSettings::read(&folder)?;
         let location = args.location.clone().or_else(|| stored.find_location());
         let location = location.ok_or_else(|| {
@@ -102,11 +122,14 @@ impl ServePlan {
             Some(node) if args.location.is_none() => node.domain,
             _ => find_domain(&location)?,
         };
-        let former = stored.find_listen().unwrap_or((Ipv4Addr::UNSPECIFIED, ROUTER_PORT).into());
-        let listen =
-            SocketAddr::new(args.bind.unwrap_or(former.ip()), args.port.unwrap_or(former.port()));
+        let former = stored.find_listen();
+        let former_ip = stored.find_node_ip().or(former.map(|listen| listen.ip()));
+        let former_ip = former_ip.unwrap_or(Ipv4Addr::UNSPECIFIED.into());
+        let node_ip = args.bind.unwrap_or(former_ip);
+        let port = args.port.or(former.map(|listen| listen.port())).unwrap_or(ROUTER_PORT);
+        let listen = SocketAddr::new(stored.choose_public_ip(&args, node_ip), port);
         // The former name may not lead to a new address.
-        let former_host = stored.find_host().filter(|_| listen.ip() == former.ip());
+        let former_host = stored.find_host().filter(|_| node_ip == former_ip);
         let host = args.host.as_deref().or(former_host);
         // An earlier release has left no mark in data/, and a snapshot of a file system keeps the mark true.
         let has_original = stored.former_root.as_ref().is_some_and(|former| {
@@ -117,12 +140,13 @@ impl ServePlan {
             is_new_copy: has_original || is_new_copy(&folder.data_dir()),
             operator: LocalOperator::new(&folder.pki_dir(), &domain),
             hosted: find_hosted_packs(&domain, &args.host_places)?,
-            host: host.map_or_else(|| choose_host(listen.ip()), str::to_owned),
+            host: host.map_or_else(|| choose_host(node_ip), str::to_owned),
             location: location.to_canonical(),
             args,
             folder,
             domain,
             listen,
+            node_ip,
         })
     }
 
@@ -163,7 +187,6 @@ impl ServePlan {
         self.edit_service(file);
         if let (Some(issuer), None) = (&self.args.issuer, file.find_text("tokens.issuer")) {
             file.set_value("tokens.issuer", issuer.as_str());
-            file.set_value("tokens.scopes", SCOPES_OF_USERS.to_vec());
         }
     }
 
@@ -176,16 +199,20 @@ impl ServePlan {
     /// Returns the settings with the flags applied. An address that was set by hand stays until its flag changes.
     pub(super) fn build_settings(&self) -> Result<ProcessSettings, OperationError> {
         let stored = ProcessSettings::read(&self.folder)?;
-        let has_new_ports = stored.find_listen() != Some(self.listen);
+        let has_new_listen = stored.find_listen() != Some(self.listen);
+        let has_new_ports = stored.find_listen().map(|it| it.port()) != Some(self.listen.port())
+            || stored.find_node_ip() != Some(self.node_ip);
         let has_new_host = stored.find_host() != Some(self.host.as_str());
         let ProcessSettings { mut node, mut router, former_root } = stored;
         self.edit_domain(&mut node);
         self.edit_service(&mut router);
         if has_new_ports {
             let [peers, edge, admin] = node_ports(self.node_port().into());
-            node.set_value("listen.peers", SocketAddr::new(self.listen.ip(), peers).to_string());
-            node.set_value("listen.edge", SocketAddr::new(self.listen.ip(), edge).to_string());
+            node.set_value("listen.peers", SocketAddr::new(self.node_ip, peers).to_string());
+            node.set_value("listen.edge", SocketAddr::new(self.node_ip, edge).to_string());
             node.set_value("listen.admin", format_local(admin));
+        }
+        if has_new_listen {
             router.set_value("listen", self.listen.to_string());
         }
         if has_new_ports || has_new_host {

@@ -76,6 +76,17 @@ impl ListenAddress {
         (mended != bound).then(|| format!("{}={mended}", self.variable))
     }
 
+    /// Says how to open the public port, if it listens on loopback.
+    pub(super) fn explain_opening(&self) -> Option<String> {
+        let address: SocketAddr = self.bound.parse().ok()?;
+        (self.kind == PortKind::Public && address.ip().is_loopback()).then(|| {
+            format!(
+                "Only this machine reaches port {}. To open it, add --tls-certificate and --tls-key, or --bind 0.0.0.0 behind a proxy with TLS.",
+                address.port()
+            )
+        })
+    }
+
     pub(super) fn list_warnings(&self, has_tls: bool) -> Vec<String> {
         let Self { kind, variable, in_settings, bound } = self;
         let mut warnings = Vec::new();

@@ -238,7 +238,7 @@ impl ClaimReader<'_> {
     fn scopes(&self) -> ClaimResult<BTreeSet<TokenScope>> {
         let named = self.named_scopes()?;
         let wanted = if named.is_empty() { &self.rules.default_scopes } else { &named };
-        Ok(self.rules.scopes.as_ref().map_or_else(|| wanted.clone(), |allowed| wanted & allowed))
+        Ok(wanted.iter().copied().filter(|scope| self.rules.can_grant(*scope)).collect())
     }
 
     /// Reads the code of a place, or the name of a country.

@@ -67,7 +67,7 @@ fn list_advice(claims: &TokenClaims, rules: &IssuerRules) -> Vec<String> {
     {
         advice.push(format!("the scopes are not understood: set scope_prefix = {prefix:?}"));
     }
-    let dropped = rules.scopes.iter().flat_map(|allowed| named.difference(allowed));
+    let dropped = named.iter().filter(|scope| !rules.can_grant(**scope));
     advice.extend(dropped.map(|scope| format!("`{scope}` is dropped, since `scopes` lacks it")));
     advice
 }

@@ -78,7 +78,7 @@ impl TokenVerifier {
     pub fn check_guest(&self, token: &VerifiedToken) -> Result<(), Failure> {
         match token.role {
             TokenRole::DataPage => Err(refuse_link()),
-            TokenRole::Unmarked if self.only_marked_guests => {
+            TokenRole::Unmarked if !self.merges_unmarked_guests => {
                 let message = "it lacks the claim `guest`; mint it with `\"guest\": true`";
                 Err(Failure::new(ErrorKind::Refused, message))
             }

@@ -405,8 +405,9 @@ mod tests {
         );
 
         let raw: crate::RawTokens =
-            serde_json::from_value(json!({"only_marked_guests": true})).unwrap();
-        let strict = TokenVerifier::open((&raw).try_into().unwrap()).unwrap();
+            serde_json::from_value(json!({"only_marked_guests": false})).unwrap();
+        let lax = TokenVerifier::open((&raw).try_into().unwrap()).unwrap();
+        let by_default = TokenVerifier::open(crate::TokenSettings::default()).unwrap();
         for (role, expected) in [
             (TokenRole::Guest, [true, true]),
             (TokenRole::Unmarked, [true, false]),
@@ -416,7 +417,7 @@ mod tests {
             let token =
                 mint_user_token(&user, NOW, |input| pair.sign(input.as_bytes()).as_ref().into());
             let token = verifier.verify(&token, NOW).unwrap();
-            assert_eq!([&verifier, &strict].map(|it| it.check_guest(&token).is_ok()), expected);
+            assert_eq!([&lax, &by_default].map(|it| it.check_guest(&token).is_ok()), expected);
         }
 
         let replaced = ServerKey { signer: thief.public_key().as_ref().into(), ..record.clone() };

@@ -26,6 +26,10 @@ const END_LEEWAY_S: u64 = 5;
 /// The longest lifetime of a provider's tokens, unless a setting says otherwise. Some give theirs a day.
 const PROVIDER_LIFETIME_S_MAX: u64 = 24 * 3600;
 
+/// The scopes of an issuer whose settings name none. Many providers give an app whatever scope it asks for.
+const SCOPES_DEFAULT: [TokenScope; 4] =
+    [TokenScope::Recommend, TokenScope::Events, TokenScope::Person, TokenScope::Guardian];
+
 /// The name of a claim in an issuer's tokens, or several.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged, expecting = "the name of a claim, or a list of names")]
@@ -73,8 +77,8 @@ pub struct RawTokens {
     /// Another issuer whose users these tokens name: equal `sub`s are then one user. Without it, an issuer has its own.
     #[schemars(example = &"https://old-login.example.org")]
     users_of: Option<String>,
-    /// The scopes that the issuer may grant. Without it, all; so set it if apps can ask for any scope.
-    #[schemars(example = ["recommend", "events", "person"])]
+    /// The scopes that the issuer may grant. Add those of staff only if the provider gives them to staff alone.
+    #[schemars(extend("default" = SCOPES_DEFAULT.map(TokenScope::as_str)))]
     scopes: Option<Vec<String>>,
     /// The text that the issuer puts before each of Bailiwick's scopes.
     #[schemars(example = &"bailiwick/")]
@@ -101,7 +105,8 @@ pub struct RawTokens {
     #[schemars(example = &"general")]
     pub anonymous_service: Option<String>,
     /// Whether a merge accepts only tokens with the claim `guest`, of all issuers and keys. Only nodes read it.
-    only_marked_guests: bool,
+    #[schemars(extend("default" = true))]
+    only_marked_guests: Option<bool>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -119,7 +124,7 @@ pub struct TokenSettings {
     first_issuer: Option<Issuer>,
     /// The apps of a section without an issuer.
     own_clients: Option<BTreeMap<String, Service>>,
-    pub(super) only_marked_guests: bool,
+    pub(super) merges_unmarked_guests: bool,
     /// The kind of service of the installation, unless it is `general`.
     service: Option<Service>,
 }
@@ -165,19 +170,10 @@ impl TokenSettings {
         Ok(())
     }
 
-    /// Returns a warning for each issuer that may grant every scope.
-    pub fn list_warnings(&self) -> impl Iterator<Item = String> {
-        self.issuers.iter().filter(|(_, rules)| rules.scopes.is_none()).map(|(issuer, _)| {
-            format!(
-                "issuer {issuer} may grant every scope, so its users may be able to act as staff; set `scopes` in [tokens]"
-            )
-        })
-    }
-
     /// Returns the advice to mark guests, while a merge takes any user's token.
     pub fn find_guest_advice(&self) -> Option<String> {
-        let advice = "a caller with a customer's token can merge that customer into their own account; mark guests with `\"guest\": true`, then set `tokens.only_marked_guests = true`";
-        (!self.only_marked_guests).then(|| advice.to_owned())
+        let advice = "a caller with a customer's token can merge that customer into their own account; mark guests with `\"guest\": true`, then delete `tokens.only_marked_guests = false`";
+        self.merges_unmarked_guests.then(|| advice.to_owned())
     }
 
     /// Returns a text that is equal for equal rules, wherever their key files stand.
@@ -186,7 +182,7 @@ impl TokenSettings {
             .issuers
             .iter()
             .map(|(issuer, rules)| (issuer, IssuerRules { jwks: None, ..rules.clone() }));
-        let guests = if self.only_marked_guests { " only marked guests" } else { "" };
+        let guests = if self.merges_unmarked_guests { " unmarked guests" } else { "" };
         // The default has the text of earlier releases.
         format!("{:?}{guests}", rules.collect::<Vec<_>>()).replace(", service: General", "")
     }
@@ -206,7 +202,7 @@ pub(super) struct IssuerRules {
     pub(super) homes: Option<Arc<[Jurisdiction]>>,
     /// The issuer under whose name the users are known, if it is another one.
     pub(super) users_of: Option<Issuer>,
-    /// The scopes that the issuer may grant. Without a list, all.
+    /// The scopes that the settings let the issuer grant, if they name any.
     pub(super) scopes: Option<BTreeSet<TokenScope>>,
     pub(super) scope_prefix: String,
     pub(super) default_home: Option<Jurisdiction>,
@@ -217,6 +213,15 @@ pub(super) struct IssuerRules {
     pub(super) start_leeway_s: u64,
     pub(super) end_leeway_s: u64,
     pub(super) lifetime_s_max: u64,
+}
+
+impl IssuerRules {
+    pub(super) fn can_grant(&self, scope: TokenScope) -> bool {
+        match &self.scopes {
+            Some(allowed) => allowed.contains(&scope),
+            None => SCOPES_DEFAULT.contains(&scope),
+        }
+    }
 }
 
 impl Default for IssuerRules {
@@ -235,15 +240,22 @@ pub struct SettingProblem {
 }
 
 impl TokenSettings {
-    /// Accepts one issuer, whose keys are in a file. All else has its default.
+    /// Accepts one issuer, whose keys are in a file, as tests need it: it may grant every scope, and need not mark its
+    /// guests.
     pub fn from_key_file(
         jwks: PathBuf,
         issuer: Issuer,
         clients: BTreeMap<String, Service>,
     ) -> Self {
         let rules = SectionReader::default().read_rules(&RawTokens::default(), Some(jwks));
-        let issuers = [(issuer.clone(), IssuerRules { clients: Some(clients), ..rules })].into();
-        Self { issuers, first_issuer: Some(issuer), ..Self::default() }
+        let rules =
+            IssuerRules { clients: Some(clients), scopes: Some(TokenScope::ALL.into()), ..rules };
+        Self {
+            issuers: [(issuer.clone(), rules)].into(),
+            first_issuer: Some(issuer),
+            merges_unmarked_guests: true,
+            ..Self::default()
+        }
     }
 }
 
@@ -253,6 +265,7 @@ impl TryFrom<&RawTokens> for TokenSettings {
     fn try_from(raw: &RawTokens) -> Result<Self, Self::Error> {
         let mut reader = SectionReader::default();
         reader.read_section("tokens", raw);
+        reader.settings.merges_unmarked_guests = raw.only_marked_guests == Some(false);
         let service = raw.service.as_ref().and_then(|text| text.parse().ok());
         reader.settings.service = service.filter(|named| *named != Service::General);
         if reader.problems.is_empty() { Ok(reader.settings) } else { Err(reader.problems) }
@@ -270,7 +283,6 @@ struct SectionReader {
 impl SectionReader {
     fn read_section(&mut self, section: &str, raw: &RawTokens) {
         section.clone_into(&mut self.section);
-        self.settings.only_marked_guests |= raw.only_marked_guests;
         for issuer in &raw.issuers {
             self.add_issuer("issuers", issuer, raw, raw.jwks.clone());
         }

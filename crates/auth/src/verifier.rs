@@ -27,7 +27,7 @@ pub struct TokenVerifier {
     pub(super) issuers: BTreeMap<Issuer, TrustedIssuer>,
     pub(super) verified_tokens: VerifiedTokenCache,
     pub(super) server_keys: RwLock<Arc<ServerKeyTable>>,
-    pub(super) only_marked_guests: bool,
+    pub(super) merges_unmarked_guests: bool,
     service: Service,
     subject_warning: Once,
 }
@@ -64,7 +64,7 @@ impl TokenVerifier {
             issuers,
             verified_tokens: VerifiedTokenCache::default(),
             server_keys: RwLock::default(),
-            only_marked_guests: settings.only_marked_guests,
+            merges_unmarked_guests: settings.merges_unmarked_guests,
             service,
             subject_warning: Once::new(),
         })

@@ -78,6 +78,9 @@ pub struct RunArgs {
     /// The audience of that provider's tokens. The default is bailiwick.
     #[arg(long, requires = "issuer")]
     pub audience: Option<String>,
+    /// The scopes that this provider may grant. The default is those of users.
+    #[arg(long, value_delimiter = ',', requires = "issuer")]
+    pub scopes: Vec<String>,
     /// Seconds that a change to a looser policy waits, instead of 24 hours. It is set once for a cluster.
     #[arg(long, value_name = "SECONDS", env = "BAILIWICK_DEV_POLICY_WAIT")]
     pub policy_wait: Option<u32>,

@@ -29,10 +29,13 @@ pub(super) fn format_provider_section(args: &RunArgs) -> Result<String, DevError
     let Some(issuer) = args.issuer.as_deref() else { return Ok(String::new()) };
     let [issuer, audience] =
         [issuer, args.audience.as_deref().unwrap_or(AUDIENCE)].map(toml::Value::from);
-    let settings = format!(
+    let mut settings = format!(
         "issuer = {issuer}\naudience = {audience}\ndefault_home = 'EU-DE'\n\
          default_scopes = ['recommend', 'events', 'person']\nusers_of = {ISSUER:?}\n"
     );
+    if !args.scopes.is_empty() {
+        settings += &format!("scopes = {}\n", toml::Value::from(args.scopes.clone()));
+    }
     let raw: RawTokens =
         toml::from_str(&settings).map_err(|error| DevError::Config(error.to_string()))?;
     if let Some(found) = TokenSettings::try_from(&raw).err().into_iter().flatten().next() {

@@ -61,6 +61,7 @@ impl TempCluster {
             people: 0,
             issuer: None,
             audience: None,
+            scopes: Vec::new(),
             policy_wait: None,
             // An evaluation decides when to learn, and has the machine to itself.
             node_tables: "[learning]\nevery_hours = 0\nlists_share = 1.0\n",

@@ -36,6 +36,12 @@ fn an_issuer_speaks_only_for_itself_its_homes_and_its_scopes() {
 }
 
 #[test]
+fn an_issuer_without_a_list_of_scopes_grants_only_those_of_users() {
+    let token = verify("", json!({"scope": "events export cluster:admin items:write"})).unwrap();
+    assert_eq!(token.scopes, [TokenScope::Events].into());
+}
+
+#[test]
 fn an_issuer_names_the_users_of_another_only_by_a_setting_and_under_its_own_rules() {
     assert_eq!(verify("", json!({"users_of": "other"})).unwrap().issuer.as_str(), "dev");
     let rules = "users_of = 'other'\nhomes = ['EU']";

@@ -255,7 +255,6 @@ impl ClusterService {
         let domains = view.domains.keys().map(|domain| self.domain_status(&view, domain, &answers));
         let domains = domains.collect();
         let mut warnings = view.ledger.list_warnings(self.context.now());
-        warnings.extend(self.machine.config.tokens.list_warnings());
         warnings.extend(self.machine.config.tokens.find_guest_advice());
         warnings.extend(self.machine.upkeep.describe_versions());
         warnings.extend(self.machine.upkeep.describe_conditions());
