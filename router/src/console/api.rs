@@ -5,6 +5,7 @@ use std::sync::Arc;
 use axum::body::{Body, to_bytes};
 use bailiwick_core::ids::Jurisdiction;
 use bailiwick_core::policy::PackFile;
+use bailiwick_ledger::PublicKey;
 use bailiwick_pages::console::{PageQuery, StaffLogin, StaffView};
 use bailiwick_proto::v1;
 use http::header::AUTHORIZATION;
@@ -85,6 +86,13 @@ impl StaffCaller {
     /// Gets a path below `/v1/policies/`.
     pub(super) async fn fetch<A: DeserializeOwned>(&self, path: &str) -> Result<A, ConsoleError> {
         self.call(Request::get(format!("/v1/policies/{path}")), Body::empty()).await
+    }
+
+    /// Returns whether the ledger has revoked a key. The key of a person who has just joined is not in the ledger yet.
+    pub(super) async fn is_key_revoked(&self, key: PublicKey) -> Result<bool, ConsoleError> {
+        let status: v1::LawStatus = self.fetch("status").await?;
+        let key = key.to_string();
+        Ok(status.keys.iter().any(|entered| entered.revoked && entered.key == key))
     }
 
     pub(super) async fn fetch_cluster(&self) -> Result<v1::ClusterStatus, ConsoleError> {

@@ -15,7 +15,6 @@ use bailiwick_base::secret;
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::time::DAY_MS;
 use bailiwick_ledger::PublicKey;
-use bailiwick_proto::v1;
 use data_encoding::{BASE64, BASE64URL_NOPAD};
 use http::{HeaderMap, StatusCode};
 use parking_lot::Mutex;
@@ -181,10 +180,10 @@ pub(super) async fn log_in(
         outage => outage,
     };
     let session = console.create_session(token.clone(), None).await;
-    let session = session.map_err(ConsoleError::from).map_err(explain)?;
+    let mut session = session.map_err(ConsoleError::from).map_err(explain)?;
+    session.browser_key = Some(browser_key);
     let caller = StaffCaller { console: Arc::clone(&console), login: session.login.clone(), token };
-    let status: v1::LawStatus = caller.fetch("status").await.map_err(explain)?;
-    if status.keys.iter().any(|key| key.revoked && key.key == browser_key.to_string()) {
+    if caller.is_key_revoked(browser_key).await.map_err(explain)? {
         return Err(ConsoleError::RevokedKey);
     }
     Ok(console.enter_console(Arc::new(session), &headers, ""))

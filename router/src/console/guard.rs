@@ -1,4 +1,4 @@
-//! The checks before each request: the own site, the login, and the page's secret. Also the cookies that they read.
+//! The checks before each request: the own site, the login, its key, and the page's secret. Also the cookies that they read.
 
 use std::time::Duration;
 
@@ -10,6 +10,7 @@ use http::HeaderMap;
 use http::header::{COOKIE, HOST};
 
 use super::api::StaffCaller;
+use super::login::LOGOUT_PATH;
 use super::{ConsoleError, SharedConsole};
 use crate::config::console::ConsoleConfig;
 
@@ -49,7 +50,22 @@ pub(super) async fn require_login(
     let Some(token) = console.find_valid_token(&session).await else {
         return console.offer_login("Your login has ended. Log in again.", &target);
     };
-    request.extensions_mut().insert(StaffCaller { console, login: session.login.clone(), token });
+    let caller = StaffCaller { console, login: session.login.clone(), token };
+
+    // A person must be able to log out while no node answers.
+    let is_logout = request.uri().path() == LOGOUT_PATH;
+    if !is_logout && let Some(key) = session.browser_key {
+        match caller.is_key_revoked(key).await {
+            Ok(false) => {}
+            Ok(true) => {
+                caller.console.end_session(request.headers());
+                return caller.console.offer_login("The key of this browser was revoked.", &target);
+            }
+            Err(error) => return error.into_response(),
+        }
+    }
+
+    request.extensions_mut().insert(caller);
     next.run(request).await
 }
 

@@ -165,7 +165,8 @@ pub(super) async fn accept_invitation(
     Json(key): Json<PublicKey>,
 ) -> Result<impl IntoResponse, ConsoleError> {
     let (person, token) = console.invitations.find_open(&code)?;
-    let session = console.create_session(token.clone(), None).await?;
+    let mut session = console.create_session(token.clone(), None).await?;
+    session.browser_key = Some(key);
     let caller = StaffCaller { console: Arc::clone(&console), login: session.login.clone(), token };
     let status: v1::LawStatus = caller.fetch("status").await?;
     match status.keys.into_iter().find(|entered| entered.key == key.to_string()) {

@@ -17,6 +17,7 @@ use super::guard::SESSION_COOKIE;
 use super::sessions::{SESSION_LIFETIME, SessionTokens, StaffSession, generate_secret};
 use super::{Console, ConsoleError, SharedConsole};
 
+pub(super) const LOGOUT_PATH: &str = "/console/logout";
 /// The cookie with the secret of an unfinished login, and the page that the person wants.
 const LOGIN_COOKIE: &str = "login";
 const LOGIN_TIME_MAX: Duration = Duration::from_secs(600);
@@ -165,7 +166,8 @@ impl Console {
             dev_site: None,
             scopes: token.scopes.clone(),
         };
-        Ok(StaffSession { login, tokens: SessionTokens { access, expires, refresh }.into() })
+        let tokens = SessionTokens { access, expires, refresh };
+        Ok(StaffSession { login, browser_key: None, tokens: tokens.into() })
     }
 
     /// Replaces the browser's session, and sends the browser to `target`.
@@ -184,7 +186,7 @@ impl Console {
         ([(SET_COOKIE, cookie)], Redirect::to(limit_target(target))).into_response()
     }
 
-    fn end_session(&self, headers: &HeaderMap) {
+    pub(super) fn end_session(&self, headers: &HeaderMap) {
         if let Some(id) = self.config.read_cookie(headers, SESSION_COOKIE) {
             self.sessions.remove(id);
         }

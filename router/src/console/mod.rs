@@ -98,7 +98,7 @@ pub(crate) fn build_routes(
         .merge(upload::build_routes())
         .merge(rights_pages::build_routes())
         .merge(product_pages::build_routes())
-        .route("/console/logout", post(login::log_out));
+        .route(login::LOGOUT_PATH, post(login::log_out));
     let mut entrance = Router::new()
         .route("/", get(Redirect::to("/console")))
         .route("/console/login", get(login::begin_login))

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bailiwick_core::ids::UnixMillis;
-use bailiwick_ledger::sha256_hex;
+use bailiwick_ledger::{PublicKey, sha256_hex};
 use bailiwick_pages::console::StaffLogin;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
@@ -16,6 +16,8 @@ pub(super) const ACCOUNT_SESSIONS_MAX: usize = 8;
 
 pub(super) struct StaffSession {
     pub(super) login: StaffLogin,
+    /// The key of the invited browser that has logged in. The login ends when that key is revoked.
+    pub(super) browser_key: Option<PublicKey>,
     /// The lock is held during a renewal, since a refresh token may work only once.
     pub(super) tokens: tokio::sync::Mutex<SessionTokens>,
 }

@@ -74,7 +74,7 @@ async fn sessions_are_bounded_by_person_number_and_time() {
     let log_in = |account: usize| {
         let login = StaffLogin { account: account.to_string(), ..StaffLogin::default() };
         let tokens = SessionTokens { access: String::new(), expires: UnixMillis(0), refresh: None };
-        store.insert(Arc::new(StaffSession { login, tokens: tokens.into() }))
+        store.insert(Arc::new(StaffSession { login, browser_key: None, tokens: tokens.into() }))
     };
     let count_living = |ids: &[String]| ids.iter().filter_map(|id| store.get(id)).count();
     let colleague = log_in(0);
