@@ -70,7 +70,9 @@ test("each officer downloads a recovery key, and status warns until a holder of 
     const page = await openInvitation(person, link);
     const [file] = await Promise.all([page.waitForEvent("download"), press(page, "Make my key and join")]);
     await file.saveAs((recoveryFiles[person] = `${folder}/${person}.recovery`));
-    await see(page, "#joined", "recovery key");
+    if (person === "ada") await auditPage(page, "saving", true);
+    await page.getByLabel("The file that you have saved").setInputFiles(recoveryFiles[person]);
+    await see(page, "#recovery-saved", "Your recovery key is saved");
   }
   await auditPage(people.ada, "joined", true);
   assert.equal((await inviting.ended).code, 0);

@@ -28,7 +28,9 @@ const readLinks = (output) => Object.fromEntries([...output.matchAll(/^(\w+): (h
 /** Accepts an invitation in a browser profile of its own. */
 async function join(link) {
   const page = await openPage({ after: (check) => lastChecks.push(check) }, browser, link);
-  await press(page, "Make my key and join");
+  const [file] = await Promise.all([page.waitForEvent("download"), press(page, "Make my key and join")]);
+  await page.getByLabel("The file that you have saved").setInputFiles(await file.path());
+  await see(page, "#recovery-saved", "Your recovery key is saved");
   await follow(page, "Open the console");
   return page;
 }

@@ -4,10 +4,11 @@ import { startDesk } from "./desk.js";
 import { startEditor } from "./editor.js";
 import { find } from "./elements.js";
 import { ProductsPage } from "./products.js";
+import { offerRecoveryFile, registerRecoveryKey, signRecovery } from "./recovery.js";
 import { startServerKeys } from "./server-keys.js";
 import { startShopForm } from "./shop-form.js";
 import { startRegulator } from "./regulator.js";
-import { downloadRecoveryKey, findNewRecoveryKey, forgetKey, forgetNewRecoveryKey, hasKey, INVITED, openKey, signAction, signForm } from "./signing.js";
+import { forgetKey, hasKey, INVITED, openKey, signForm } from "./signing.js";
 import { startUploads } from "./upload.js";
 
 const POLL_PAUSE_MS = 500;
@@ -39,6 +40,8 @@ async function fetchRouter(path, options) {
 async function callRouter(path, message, method = message === undefined ? "GET" : "POST") {
   return (await fetchRouter(path, { method, body: JSON.stringify(message) })).text();
 }
+
+const sendStatement = (signed) => callRouter("/console/statements", signed);
 
 /** Returns a function that fills `target` from the router. A late answer never replaces a newer one. */
 function createLoader(target, selector = "body") {
@@ -78,7 +81,8 @@ async function connectForm(form, key, grant) {
     if (form.ariaBusy || (form.dataset.question && !confirm(form.dataset.question))) return;
     form.ariaBusy = "true";
     try {
-      const next = await callRouter("/console/statements", await signForm(form, session.audience, key));
+      const signing = form.dataset.sign === "recoverKey" ? signRecovery(form.elements.file.files[0], session, key) : signForm(form, session.audience, key);
+      const next = await sendStatement(await signing);
       sessionStorage.removeItem(unsavedName);
       location.assign(next);
     } catch (error) {
@@ -88,25 +92,21 @@ async function connectForm(form, key, grant) {
   });
 }
 
-/** Tells the ledger of a recovery key that this browser has made. That has to wait until the browser's own key counts. */
-async function stateRecoveryKey(key, grant) {
-  const recovery = await findNewRecoveryKey(key.name);
-  if (!recovery || explainObstacle({}, grant)) return;
-  if (recovery !== grant.recovery_key) await callRouter("/console/statements", await signAction({ set_recovery_key: { key: recovery } }, session.audience, key));
-  grant.recovery_key = recovery;
-  await forgetNewRecoveryKey(key.name);
-}
-
 function showRecovery(key, grant) {
   const canSign = !explainObstacle({}, grant);
   const button = find("#new-recovery");
   find("#recover").hidden = Boolean(grant && !grant.isWaiting);
   button.hidden = !canSign;
   find("#recovery-advice").textContent = !canSign ? "" : grant.recovery_key ? "You have a recovery key." : "You have no recovery key. If this browser loses its key, you can't sign any more.";
-  button.onclick = async () => {
-    if (grant.recovery_key && !confirm("Your present recovery file will no longer work. Make a new one?")) return;
-    await downloadRecoveryKey(key.name, button.dataset.file).then(() => stateRecoveryKey(key, grant)).catch(showNotice);
-    showRecovery(key, grant);
+  button.onclick = () => {
+    if (grant.recovery_key && !confirm("Once you have saved the new file, your present one will no longer work. Make a new one?")) return;
+    const register = async () => {
+      await registerRecoveryKey(key, grant, session.audience, sendStatement);
+      showRecovery(key, grant);
+      find("#notice").replaceChildren("The new file is your recovery key now.");
+      button.focus();
+    };
+    offerRecoveryFile({ keyName: key.name, person: grant.person, account: session.account }, register).catch(showNotice);
   };
 }
 
@@ -137,7 +137,7 @@ async function startSigning() {
   if (!grant && session.isDev) grant = JSON.parse(await callRouter("/console/dev/keys", key.publicKey));
   for (const form of document.querySelectorAll("[data-sign]")) connectForm(form, key, grant);
   // The next page tries again. Only the page Keys tells of a failure.
-  await stateRecoveryKey(key, grant).catch((error) => find("#own-key") && showNotice(error));
+  if (!explainObstacle({}, grant)) await registerRecoveryKey(key, grant, session.audience, sendStatement).catch((error) => find("#own-key") && showNotice(error));
   find("#signer").textContent = !explainObstacle({}, grant) ? `Signs as ${grant.person}` : "Can't sign yet";
   if (!find("#own-key")) return;
   showOwnKey(key, grant);

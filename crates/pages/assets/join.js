@@ -1,7 +1,8 @@
 // The pages before the login: accepts an invitation, or logs in with the key that an invitation has made.
 
 import { find } from "./elements.js";
-import { downloadRecoveryKey, forgetKey, hasKey, INVITED, openKey, signLogin } from "./signing.js";
+import { offerRecoveryFile } from "./recovery.js";
+import { forgetKey, hasKey, INVITED, openKey, signLogin } from "./signing.js";
 
 const REVOKED_STATUS = 410;
 
@@ -20,11 +21,15 @@ async function join(form) {
   let response = await sendKey();
   if (response.status === REVOKED_STATUS) response = await forgetKey(INVITED).then(sendKey);
   await readAnswer(response);
-  if (!form.dataset.file) return location.replace("/console");
-  await downloadRecoveryKey(INVITED, form.dataset.file);
+  if (!form.dataset.person) return location.replace("/console");
+  await offerRecoveryFile({ keyName: INVITED, person: form.dataset.person }, () => {
+    find("#recovery-saved").hidden = false;
+    find("#joined a").classList.add("primary");
+    find("#joined a").focus();
+  });
   form.hidden = true;
   find("#joined").hidden = false;
-  return find("#joined a").focus();
+  return find("#saved-recovery input").focus();
 }
 
 async function logIn() {

@@ -1,13 +1,11 @@
 // The person's key, and the statements that it signs. The private half can't be exported, not even by this script.
 
-import { saveFile } from "./download.js";
-
 const STATEMENT_PREFIX = "bailiwick-statement-1\n";
 const LOGIN_PREFIX = "bailiwick-login-1\n";
 /** The name of the key that came by an invitation. A browser has one, so that it can't join as two people. */
 export const INVITED = "invited";
 const encodeText = (text) => new TextEncoder().encode(text);
-const toBase64 = (buffer) => btoa(String.fromCharCode(...new Uint8Array(buffer)));
+export const toBase64 = (buffer) => btoa(String.fromCharCode(...new Uint8Array(buffer)));
 
 async function hashText(text) {
   const hash = new Uint8Array(await crypto.subtle.digest("SHA-256", encodeText(text)));
@@ -15,7 +13,7 @@ async function hashText(text) {
 }
 
 /** Runs one request on the stored keys, and waits until it is on disk. */
-function useKeyStore(makeRequest) {
+export function useKeyStore(makeRequest) {
   return new Promise((resolve, reject) => {
     const opening = indexedDB.open("bailiwick");
     opening.onerror = () => reject(opening.error);
@@ -48,32 +46,6 @@ export function openKey(account) {
 
 export const hasKey = (account) => useKeyStore((store) => store.count(account)).then(Boolean);
 export const forgetKey = (account) => useKeyStore((store) => store.delete(account));
-
-/** The name under which the public half of a new recovery key waits until the ledger has it. */
-const nameRecovery = (account) => `recovery of ${account}`;
-export const findNewRecoveryKey = (account) => useKeyStore((store) => store.get(nameRecovery(account)));
-export const forgetNewRecoveryKey = (account) => forgetKey(nameRecovery(account));
-
-/** Makes a recovery key. Its private half goes only into the file, in the form that `bailiwick policy` reads too. */
-export async function downloadRecoveryKey(account, fileName) {
-  const pair = await crypto.subtle.generateKey("Ed25519", true, ["sign", "verify"]);
-  const publicKey = toBase64(await crypto.subtle.exportKey("raw", pair.publicKey));
-  const privateKey = toBase64(await crypto.subtle.exportKey("pkcs8", pair.privateKey));
-  saveFile(fileName, `-----BEGIN PRIVATE KEY-----\n${privateKey}\n-----END PRIVATE KEY-----\n`);
-  await useKeyStore((store) => store.put(publicKey, nameRecovery(account)));
-}
-
-async function readRecoveryKey(file) {
-  try {
-    const [, body] = (await file.text()).match(/BEGIN PRIVATE KEY-----(.*?)-----END/s);
-    const bytes = Uint8Array.from(atob(body), (letter) => letter.charCodeAt(0));
-    const privateKey = await crypto.subtle.importKey("pkcs8", bytes, "Ed25519", true, ["sign"]);
-    const { x } = await crypto.subtle.exportKey("jwk", privateKey);
-    return { privateKey, publicKey: `${x.replaceAll("-", "+").replaceAll("_", "/")}=` };
-  } catch (cause) {
-    throw new Error("This file is no recovery key. Choose the one whose name begins with “bailiwick-recovery”.", { cause });
-  }
-}
 
 const signText = async (text, privateKey) => toBase64(await crypto.subtle.sign("Ed25519", privateKey, encodeText(text)));
 
@@ -109,6 +81,5 @@ export async function signAction(action, audience, { privateKey, publicKey }) {
 export async function signForm(form, audience, key) {
   const data = new FormData(form);
   const fields = { ...Object.fromEntries(data), roles: data.getAll("roles") };
-  if (form.dataset.sign === "recoverKey") return signAction({ recover_key: { key: key.publicKey } }, audience, await readRecoveryKey(fields.file));
   return { ...(await signAction(await ACTIONS[form.dataset.sign](fields), audience, key)), source: fields.source };
 }

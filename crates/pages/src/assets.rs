@@ -40,18 +40,20 @@ const ROW_EDITOR_SCRIPT: Asset = embed!("row-editor.js", "text/javascript");
 const SHOP_FORM_SCRIPT: Asset = embed!("shop-form.js", "text/javascript");
 const SERVER_KEYS_SCRIPT: Asset = embed!("server-keys.js", "text/javascript");
 const REGULATOR_SCRIPT: Asset = embed!("regulator.js", "text/javascript");
+const RECOVERY_SCRIPT: Asset = embed!("recovery.js", "text/javascript");
 const SIGNING_SCRIPT: Asset = embed!("signing.js", "text/javascript");
 /// `<bailiwick-row>`, for the pages of other sites. `npm run build` in `clients/typescript` writes it.
 pub const ROW_SCRIPT: Asset = embed!("row.js", "text/javascript");
 
 /// All files that the program's own pages load.
-pub const ASSETS: [Asset; 20] = [
+pub const ASSETS: [Asset; 21] = [
     STYLE,
     LOGO,
     SHOP_SCRIPT,
     REFERENCE_SCRIPT,
     CONSOLE_SCRIPT,
     SIGNING_SCRIPT,
+    RECOVERY_SCRIPT,
     JOIN_SCRIPT,
     REGULATOR_SCRIPT,
     SERVER_KEYS_SCRIPT,

@@ -37,6 +37,10 @@ pub(super) enum ConsoleError {
     #[error("The key of this browser was revoked. Ask your operator for a new invitation.")]
     RevokedKey,
     #[error(
+        "This file is not the recovery key of {0}. Choose your own newest file, or ask a colleague with the role “keys” to sign this browser's key."
+    )]
+    ForeignRecoveryKey(String),
+    #[error(
         "This browser can't log you in. That ends after 90 days, with a newer invitation, or when you are revoked. Ask your operator for a new invitation."
     )]
     EndedEnrollment,
@@ -83,7 +87,7 @@ impl IntoResponse for ConsoleError {
             Self::RevokedKey => StatusCode::GONE,
             Self::EndedEnrollment | Self::WrongAnswer => StatusCode::UNAUTHORIZED,
             Self::UnusableDraft(_) => StatusCode::BAD_REQUEST,
-            Self::NotTheOriginal(_) => StatusCode::FORBIDDEN,
+            Self::NotTheOriginal(_) | Self::ForeignRecoveryKey(_) => StatusCode::FORBIDDEN,
             Self::LargeUpload(_) | Self::ForeignUpload(_) => StatusCode::BAD_REQUEST,
             Self::OtherUpload | Self::EndedUpload | Self::SharedBrowser(_) => StatusCode::CONFLICT,
             Self::NoLease => StatusCode::SERVICE_UNAVAILABLE,

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use axum::extract::{Query, State};
 use axum::response::{AppendHeaders, Html, IntoResponse, Redirect, Response};
-use bailiwick_auth::{LoginClient, LoginError, TokenScope, VerifiedToken, is_server_key};
+use bailiwick_auth::{
+    LoginClient, LoginError, STAFF_KEY_PREFIX, TokenScope, VerifiedToken, is_server_key,
+};
 use bailiwick_ledger::sha256_hex;
 use bailiwick_pages::console::{PageQuery, StaffLogin, render_login};
 use bailiwick_proto::edge::NamedUser;
@@ -158,10 +160,12 @@ impl Console {
             Some(key) => (&token.signer, key.name.as_str()),
             None => (&token.issuer, token.subject.as_str()),
         };
+        let person = name.strip_prefix(STAFF_KEY_PREFIX).filter(|_| token.api_key.is_some());
         let expires = token.expires;
         let login = StaffLogin {
             name: name.to_owned(),
             account: sha256_hex(format!("{}\n{name}", issuer.as_str()).as_bytes()),
+            person: person.map(str::to_owned),
             csrf_token: generate_secret(),
             dev_site: None,
             scopes: token.scopes.clone(),

@@ -183,6 +183,20 @@ async fn write_rule(caller: LoggedIn, Json(fields): Json<PageQuery>) -> PageResu
     caller.render(move || pages::render_new_rule(&fields)).await
 }
 
+/// Checks that a recovery key belongs to the person who is logged in. For a login without a handle, the script checks it.
+async fn check_recovery_owner(
+    caller: &StaffCaller,
+    recovery_key: &str,
+) -> Result<(), ConsoleError> {
+    let Some(person) = &caller.login.person else { return Ok(()) };
+    let status: v1::LawStatus = caller.fetch("status").await?;
+    let mut own_keys = status.keys.iter().filter(|key| key.person == *person);
+    if own_keys.any(|key| key.recovery_key.as_deref() == Some(recovery_key)) {
+        return Ok(());
+    }
+    Err(ConsoleError::ForeignRecoveryKey(person.clone()))
+}
+
 /// Hands a signed statement to the API, and answers with the page that shows its result.
 async fn forward_statement(
     caller: LoggedIn,
@@ -190,6 +204,9 @@ async fn forward_statement(
 ) -> Result<String, ConsoleError> {
     let action = StaffStatement::parse(&signed.statement).map_err(Failure::from)?.action;
     action.draft_id().map(check_draft_id).transpose()?;
+    if matches!(action, StaffAction::RecoverKey { .. }) {
+        check_recovery_owner(&caller, &signed.key).await?;
+    }
     if let Some(file) = signed.source.as_deref().and_then(|source| PackFile::parse(source).ok())
         && let Some(problem) = pages::find_entry_problem(&caller.console.read_law()?, &file)
     {

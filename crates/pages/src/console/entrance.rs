@@ -3,7 +3,7 @@
 use bailiwick_proto::v1;
 use maud::html;
 
-use super::change::keys::name_recovery_file;
+use super::change::keys::render_recovery_check;
 use super::parts::{render_intro, render_panel};
 use super::text::capitalize;
 use crate::assets::JOIN_SCRIPT;
@@ -32,15 +32,17 @@ pub fn render_invitation(person: &str, status: &v1::LawStatus) -> String {
         So join on your own computer, and not in a private window.";
     let content = html! { .console.entrance {
         (render_intro(html! { "Join domain " (domain) " " em { "as " (person) "." } }, lead))
-        form #join data-file=[(!has_recovery_key).then(|| name_recovery_file(domain))] {
+        form #join data-person=[(!has_recovery_key).then_some(person)] {
             button.button.primary disabled { "Make my key and join" } output {}
         }
         #joined hidden {
             p {
-                "Your browser has downloaded your recovery key. If this browser ever loses its key, that file gives you a "
-                "new one. Keep it in your password manager, and give it to nobody, not even your operator."
+                "You have joined. If this browser ever loses its key, your recovery key gives you a new one. "
+                "Keep that file in your password manager, and give it to nobody, not even your operator."
             }
-            a.button.primary href="/console" { "Open the console" }
+            (render_recovery_check(domain))
+            p #recovery-saved hidden { "Your recovery key is saved." }
+            a.button href="/console" { "Open the console" }
         }
     } };
     PageFrame {

@@ -18,6 +18,7 @@ impl StaffView {
             "keys": status.keys,
             "waitingKeys": self.waiting_keys,
             "account": login.account,
+            "person": login.person,
             "csrfToken": login.csrf_token,
             "isDev": login.dev_site.is_some(),
         });

@@ -29,6 +29,8 @@ pub struct StaffLogin {
     pub name: String,
     /// The name under which the browser keeps this person's key.
     pub account: String,
+    /// The person's handle in the ledger, if the login has come by an invitation.
+    pub person: Option<String>,
     /// The secret that the page sends with each change.
     pub csrf_token: String,
     /// The address of `bailiwick dev`, for one of its made-up people.

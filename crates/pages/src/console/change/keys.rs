@@ -6,8 +6,14 @@ use maud::{Markup, html};
 use crate::console::StaffView;
 use crate::console::parts::{SigningForm, render_intro, render_panel, render_state, render_table};
 
-pub(in crate::console) fn name_recovery_file(domain: &str) -> String {
-    format!("bailiwick-recovery-{domain}.key")
+/// Renders the step in which a person shows that their new recovery file was saved. The script reveals it.
+pub(in crate::console) fn render_recovery_check(domain: &str) -> Markup {
+    html! { #saved-recovery hidden data-domain=(domain) {
+        p { "Save the file that your browser offers, and then choose it here. Until then, it does not count as your recovery key." }
+        label { "The file that you have saved" input type="file"; }
+        button.button type="button" { "Download it again" }
+        output {}
+    } }
 }
 
 /// Renders the keys. The script fills in the browser's own one.
@@ -51,8 +57,9 @@ pub fn render_keys(view: &StaffView) -> String {
                     p #recovery-advice {}
                     .buttons {
                         button.button #renew-key hidden { "Make a new key" }
-                        button.button #new-recovery hidden data-file=(name_recovery_file(&view.status.domain)) { "Download a new recovery key" }
+                        button.button #new-recovery hidden { "Download a new recovery key" }
                     }
+                    (render_recovery_check(&view.status.domain))
                     #recover hidden { (recovery.render_around(html! {
                         label { "Your recovery key, if you had a key before" input type="file" name="file" required; }
                     })) }
