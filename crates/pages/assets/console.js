@@ -201,6 +201,12 @@ async function countOpenRequests() {
 }
 
 find("#logout").onclick = () => callRouter("/console/logout", null).then(() => location.assign("/console"), showNotice);
+// The browser has kept this page for its Back button, and the login may have ended since.
+addEventListener("pageshow", ({ persisted }) => {
+  if (!persisted) return;
+  document.body.replaceChildren();
+  location.reload();
+});
 find("#notice").onclick = () => find("#notice").replaceChildren();
 if (find("#source")) startEditor({ callRouter, createLoader, showNotice, unsavedName });
 if (find("#find-user")) startDesk({ callRouter, createLoader, showNotice });

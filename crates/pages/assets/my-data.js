@@ -33,9 +33,10 @@ function describeError(error) {
   return error instanceof ReadableError ? error.message : formatText("failed");
 }
 
-async function call(method, path, message) {
+/** Calls the edge that has served this page, unless `edge` is the address of another. */
+async function call(method, path, message, edge = ".") {
   const headers = { authorization: `Bearer ${sessionStorage.getItem("token")}`, "x-request-timeout-ms": "30000" };
-  const response = await fetch(`.${path}`, { method, headers, body: JSON.stringify(message), redirect: "manual" }).catch((cause) => {
+  const response = await fetch(edge.replace(/\/$/, "") + path, { method, headers, body: JSON.stringify(message), redirect: "manual" }).catch((cause) => {
     throw new ReadableError(formatText("no_answer"), { cause });
   });
   if (response.type === "opaqueredirect") throw new ReadableError(formatText("elsewhere"));
@@ -49,8 +50,15 @@ async function call(method, path, message) {
 
 /** Runs a change, and shows its result and the new state. */
 async function act(change) {
+  find("#notice").replaceChildren();
   const said = await change().catch(describeError);
-  if (said) await show().finally(() => find("#notice").replaceChildren(said));
+  if (!said) return;
+  // The buttons are made anew, so the keyboard's focus goes to the one in the same place.
+  const listButtons = () => [...document.querySelectorAll("#sections button")];
+  const focused = listButtons().indexOf(document.activeElement);
+  await show();
+  if (document.activeElement === document.body) listButtons()[focused]?.focus();
+  find("#notice").replaceChildren(said);
 }
 
 function buildButton(label, subject, change) {
@@ -187,17 +195,24 @@ function showChoices({ consent: { consent, sensitive, toggle, purposes, refusals
     buildRow(titleOf(item), formatText("hidden"), buildButton(formatText("show_again"), titleOf(item), () => send([{ item, kind: "unblock" }], texts["row.saved"])))));
 }
 
-async function showPlace({ found, consent, visitor_slices, guests }) {
+const isOwnEdge = ({ url }) => new URL(`${url.replace(/\/$/, "")}/`).href === new URL(".", location).href;
+const listSlices = (data) => [...new Set([data, ...data.guests].flatMap((part) => part.visitor_slices))];
+const namePlaces = (domains) => ({ places: formatList(domains.map(nameDomain)) });
+
+async function showPlace(data) {
+  const { found, consent, guests } = data;
   const { edges } = await call("GET", "/v1/edges");
-  const own = edges.find(({ url }) => new URL(`${url.replace(/\/$/, "")}/`).href === new URL(".", location).href);
+  const own = edges.find(isOwnEdge);
   const home = own ? formatText("stored_in", { place: nameDomain(own.domain) }) : formatText("stored_at_home");
-  const slices = new Set([...visitor_slices, ...guests.flatMap((guest) => guest.visitor_slices)]);
-  const abroad = [...slices].map((domain) => formatText("stored_abroad", { place: nameDomain(domain) }));
+  const slices = listSlices(data);
+  const abroad = slices.map((domain) => formatText("stored_abroad", { place: nameDomain(domain) }));
   const devices = guests.length ? [formatText("stored_as_guest")] : [];
   const switches = [consent.toggle, ...Object.values(consent.purposes ?? {})];
   const refuses = consent.consent !== "none" || switches.includes("off") || consent.sensitive === "no";
   const nothing = refuses ? formatText("only_refusals") : formatText("nothing");
-  find("#where").textContent = found ? [home, ...devices, ...abroad].join(" ") : nothing;
+  // If home has nothing and still names a slice, an erasure has yet to reach it.
+  const afterErasure = slices.length ? formatText("erase_pending", namePlaces(slices)) : nothing;
+  find("#where").textContent = found ? [home, ...devices, ...abroad].join(" ") : afterErasure;
 }
 
 /** Keeps the first entry of each name. */
@@ -236,9 +251,50 @@ async function load() {
   return formatText("lead", { user: child ?? sub });
 }
 
-function describeErasure({ id, found, not_asked }) {
-  const elsewhere = not_asked.length ? [formatText("erase_elsewhere", { places: formatList(not_asked.map(nameDomain)) })] : [];
-  return [found === false ? formatText("nothing") : formatText("erase_done", { id }), ...elsewhere].join(" ");
+async function erase() {
+  const { id, found, not_asked } = await call("DELETE", "/v1/me");
+  const isConfirmed = await call("GET", `/v1/erasures/${id}`).then(({ slices }) => slices.every(({ done }) => done), () => false);
+  const outcome = found === false ? formatText("nothing") : formatText("erase_done", { id });
+  const elsewhere = not_asked.length ? [formatText("erase_elsewhere", namePlaces(not_asked))] : [];
+  return [isConfirmed ? outcome : formatText("erase_begun", { id }), ...elsewhere].join(" ");
+}
+
+/** Returns an export with all its decisions. One answer has only the newest. */
+async function fetchExport(path, edge) {
+  const data = await call("GET", path, undefined, edge);
+  while (data.decisions_since) {
+    const older = await call("GET", `${path}?decisions_before=${encodeURIComponent(data.decisions_since)}`, undefined, edge);
+    // A search that has run out of time before its first step leaves the file marked as incomplete.
+    if (older.decisions_since === data.decisions_since) break;
+    data.decisions = [...older.decisions, ...data.decisions];
+    data.missing_nodes = [...new Set([...data.missing_nodes, ...older.missing_nodes])];
+    data.decisions_since = older.decisions_since;
+  }
+  return data;
+}
+
+/** Returns the user's visitor slice in another domain, from the first of its edges that answers. */
+async function fetchSlice(domain, edges) {
+  for (const { url } of edges.filter((edge) => edge.domain === domain).sort((one, other) => one.is_down - other.is_down)) {
+    const slice = await fetchExport("/v1/me/export/local", url).catch(console.warn);
+    if (slice) return slice;
+  }
+  return undefined;
+}
+
+/** The logs of lost nodes are stored nowhere, so no export lacks them. */
+const isComplete = (data) => data && !data.decisions_since && data.missing_nodes.every((node) => data.lost_logs.includes(node));
+
+/** Saves the data of all domains as one file. The browser asks each domain itself, so nothing crosses to another. */
+async function download() {
+  const [data, { edges }] = await Promise.all([fetchExport("/v1/me/export"), call("GET", "/v1/edges")]);
+  const abroad = Object.fromEntries(await Promise.all(listSlices(data).map(async (domain) => [domain, await fetchSlice(domain, edges)])));
+  const incomplete = new Set(Object.keys(abroad).filter((domain) => !isComplete(abroad[domain])));
+  if (!isComplete(data)) incomplete.add(edges.find(isOwnEdge)?.domain ?? location.host);
+  // What a guest did abroad stays under the guest's id, which the account's token does not open.
+  for (const domain of data.guests.flatMap((guest) => guest.visitor_slices)) incomplete.add(domain);
+  saveFile("my-data.json", JSON.stringify({ ...data, abroad, incomplete: [...incomplete] }, null, 1));
+  return incomplete.size ? formatText("download_partial", namePlaces([...incomplete])) : "";
 }
 
 async function show() {
@@ -256,10 +312,16 @@ find("#contest").onsubmit = (event) => {
     return formatText("sent");
   });
 };
-find("#download").onclick = () => act(async () => saveFile("my-data.json", JSON.stringify(await call("GET", "/v1/me/export"), null, 1)));
+find("#download").onclick = () => act(download);
 find("#reset").onclick = () =>
   confirm(formatText("reset_confirm")) && act(() => call("POST", "/v1/me/reset", {}).then(() => formatText("reset_done")));
-find("#erase").onclick = () =>
-  confirm(formatText("erase_confirm")) && act(() => call("DELETE", "/v1/me").then(describeErasure));
+find("#erase").onclick = () => confirm(formatText("erase_confirm")) && act(erase);
 find("#notice").onclick = () => find("#notice").replaceChildren();
+// The browser has kept this page for its Back button. Meanwhile the data may have changed, or the link may have ended.
+addEventListener("pageshow", ({ persisted }) => {
+  if (!persisted) return;
+  find("#sections").hidden = true;
+  find("#lead").textContent = formatText("loading");
+  show();
+});
 show();

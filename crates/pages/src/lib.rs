@@ -2,7 +2,7 @@
 //!
 //! All pages share one layout and one style sheet. They load nothing from another host, and have no inline script or
 //! style. So [`SECURITY_HEADERS`] can forbid all of that. Only the shop may load the pictures that a catalog names,
-//! and a shopper's page the shop's logo.
+//! and a shopper's page the shop's logo and the shopper's data in other domains.
 //!
 //! | module | job |
 //! |---|---|

@@ -83,8 +83,7 @@ grpc_service!(
             request: Request<v1::ExportRequest>,
         ) -> RpcResult<v1::ExportResponse> {
             let (caller, request) = self.context.accept(request)?;
-            let user = self.users.require_stored_user(&caller).await?;
-            Ok(Response::new(self.export_user_data(&caller, &user, None, &request).await?))
+            Ok(Response::new(self.export_home_data(&caller, &request).await?))
         }
 
         async fn export_local(

@@ -21,9 +21,11 @@ use tower::ServiceExt as _;
 
 use super::response::HttpFailure;
 
-/// The policy of the other pages, except that the shop's logo may come from another host.
-const LOGO_POLICY: &str = "default-src 'self'; img-src 'self' https: http:; object-src 'none'; \
-    base-uri 'none'; form-action 'self'; frame-ancestors 'none'";
+/// The policy of the other pages, except that the shop's logo may come from another host, and that the browser fetches a
+/// traveler's data from the edges of other domains. That data must not pass through the home domain.
+const MY_DATA_POLICY: &str = "default-src 'self'; img-src 'self' https: http:; \
+    connect-src 'self' https: http:; object-src 'none'; base-uri 'none'; form-action 'self'; \
+    frame-ancestors 'none'";
 const ROW_SECTIONS: [&str; 5] = ["by_shop", "parameter", "reason", "row", "shop"];
 
 /// Builds the routes. `api` has those of the public API.
@@ -56,9 +58,12 @@ async fn serve_my_data(api: Router, request: Request) -> Response {
     let language = choose_language(&parts);
     // While no node answers, the page still loads and says so.
     let shop = fetch_shop(api, parts, language).await.unwrap_or_default();
-    let headers = [(CONTENT_LANGUAGE, language.tag()), (VARY, "accept-language")];
-    let policy = shop.logo.is_some().then_some([(CONTENT_SECURITY_POLICY, LOGO_POLICY)]);
-    (headers, policy, Html(render_my_data(language, &shop))).into_response()
+    let headers = [
+        (CONTENT_LANGUAGE, language.tag()),
+        (VARY, "accept-language"),
+        (CONTENT_SECURITY_POLICY, MY_DATA_POLICY),
+    ];
+    (headers, Html(render_my_data(language, &shop))).into_response()
 }
 
 fn choose_language(parts: &Parts) -> Language {

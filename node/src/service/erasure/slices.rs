@@ -5,10 +5,13 @@ use std::time::Duration;
 use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_core::time::DAY_MS;
 use bailiwick_net::rpc;
+use bailiwick_node_users::read::read_erased_at;
+use bailiwick_proto::failure::Failure;
 use bailiwick_proto::peer::{SliceFilesAnswer, SliceFilesRequest};
 use bailiwick_proto::store::OutboxOutcome;
 use bailiwick_proto::v1;
 
+use super::ErasureReceiptId;
 use super::merged_users::LocatedErasure;
 use crate::join::join_all;
 use crate::service::ErasureService;
@@ -22,6 +25,33 @@ const FILES_TIMEOUT: Duration = Duration::from_millis(800);
 const REMEMBERED_MS_MIN: i64 = 180 * DAY_MS;
 
 impl ErasureService {
+    /// Returns the domains that have a visitor slice of the user, and have yet to confirm the user's last erasure.
+    pub(in crate::service) async fn list_unerased_slices(
+        &self,
+        user: &LocalUser,
+    ) -> Result<Vec<DomainId>, Failure> {
+        let Some(asked) = read_erased_at(user.shard.group.reader(), &user.key)? else {
+            return Ok(Vec::new());
+        };
+        let receipt = ErasureReceiptId(self.users.shards.erasure_id(&user.key, asked)).hash();
+        let Some(own) = user.shard.read_erasure(&receipt).await? else { return Ok(Vec::new()) };
+        let linked = self.list_linked(&own).await?;
+
+        let mut domains = Vec::new();
+        for erasure in linked.iter().map(|erasure| &erasure.progress).chain([&own]) {
+            for (domain, erased_at) in &erasure.slices {
+                // A domain that is only asked whether it was the user's home is not known to have anything.
+                if erased_at.is_none()
+                    && !erasure.former_homes.contains(domain)
+                    && !self.context.policy.is_closed(domain)
+                {
+                    domains.push(domain.clone());
+                }
+            }
+        }
+        Ok(domains)
+    }
+
     /// Returns the least progress of each other domain with a person's erasures.
     pub(super) async fn report_slices(
         &self,

@@ -37,6 +37,25 @@ use super::user_controls::{interests_to_proto, time_to_rfc3339};
 const PAGE_BYTES_MAX: usize = 12 << 20;
 
 impl UserService {
+    /// Exports what the caller's home has. It also names the visitor slices that an erasure has not reached yet.
+    pub(super) async fn export_home_data(
+        &self,
+        caller: &VerifiedCaller,
+        request: &v1::ExportRequest,
+    ) -> Result<v1::ExportResponse, Failure> {
+        let user = self.users.require_stored_user(caller).await?;
+        let mut export = self.export_user_data(caller, &user, None, request).await?;
+        if !request.page().is_empty() {
+            return Ok(export);
+        }
+
+        let unerased = self.erasures.list_unerased_slices(&user).await?;
+        export.visitor_slices.extend(unerased.iter().map(DomainId::to_string));
+        export.visitor_slices.sort();
+        export.visitor_slices.dedup();
+        Ok(export)
+    }
+
     /// Exports what this domain has of the caller, wherever the caller's home is. Rows that a move has left behind come
     /// first, if the token may open them. A slice then stands among the guests.
     pub(super) async fn export_local_data(
