@@ -25,6 +25,11 @@ if (location.hash.includes(".")) sessionStorage.setItem("token", location.hash.s
 history.replaceState(null, "", location.pathname + location.search);
 addEventListener("hashchange", () => location.hash.includes(".") && location.reload());
 
+function readClaims() {
+  const payload = atob(sessionStorage.getItem("token").split(".")[1].replaceAll("-", "+").replaceAll("_", "/"));
+  return JSON.parse(new TextDecoder().decode(Uint8Array.from(payload, (letter) => letter.charCodeAt(0))));
+}
+
 /** A failure in the reader's language. The messages of the API and the browser are English, and meant for developers. */
 class ReadableError extends Error {}
 
@@ -159,16 +164,21 @@ function countRest(selector, count) {
   if (rest > 0) find(selector).append(build("li", "muted", fillIn(text, { count: rest.toLocaleString(language) })));
 }
 
-function showChoices({ consent: { consent, sensitive, toggle, purposes, refusals_only }, blocked, decisions, guests }) {
+function showChoices({ consent: { consent, sensitive, toggle, purposes, refusals_only }, blocked, decisions, guests, consent_obstacle }) {
   const choose = (choice) => () => call("PUT", "/v1/me/consent", choice).then(() => texts["row.saved"]);
   const isGiven = (answer) => ["granted", "parental"].includes(answer);
   const withdraw = buildButton(formatText("withdraw"), formatText("consent"), choose({ consent: "withdrawn" }));
   // A home that has lost its domain stores no permission, so the page offers none.
   const offerPermission = (label, subject, change) => (refusals_only ? "" : buildButton(label, subject, change));
-  const grant = offerPermission(texts["row.allow"], formatText("consent"), choose({ consent: "granted" }));
-  const question = refusals_only ? "" : texts["row.ask"];
+  // A child's own consent would have no effect, so only a guardian's link offers one.
+  const needsParent = consent_obstacle === "PARENTAL_REQUIRED";
+  const canGrant = !refusals_only && (!needsParent || readClaims().child);
+  const grant = canGrant ? buildButton(texts["row.allow"], formatText("consent"), choose({ consent: needsParent ? "parental" : "granted" })) : "";
+  const noEffect = consent_obstacle === "CONSENT_NO_EFFECT" ? texts["code.CONSENT_NO_EFFECT"] : "";
+  const question = [needsParent && texts["row.parental"], canGrant && texts["row.ask"], noEffect].filter(Boolean).join(" ");
   const buildConsentRow = () => {
-    if (isGiven(consent)) return buildRow(formatText("consented"), "", withdraw);
+    if (needsParent && consent === "granted") return buildRow(texts["row.parental"], canGrant ? texts["row.ask"] : "", grant, withdraw);
+    if (isGiven(consent)) return buildRow(formatText("consented"), noEffect, withdraw);
     if (consent !== "none") return buildRow(formatText("refused"), question, grant);
     if (guests.some((guest) => isGiven(guest.consent.consent))) {
       return buildRow(formatText("guest_consented"), question, grant, withdraw);
@@ -246,8 +256,7 @@ async function load() {
   countRest("#shown", allShown.length);
   countRest("#blocked", data.blocked.length);
   fill("#complaints", [data, ...data.guests].flatMap((part) => part.complaints).map(({ text, answer, due_at }) => buildRow(text, answer ? formatText("answer", { answer }) : formatText("answer_due", { day: formatDay(due_at) }))));
-  const claims = Uint8Array.from(atob(sessionStorage.getItem("token").split(".")[1].replaceAll("-", "+").replaceAll("_", "/")), (letter) => letter.charCodeAt(0));
-  const { sub, child } = JSON.parse(new TextDecoder().decode(claims));
+  const { sub, child } = readClaims();
   return formatText("lead", { user: child ?? sub });
 }
 

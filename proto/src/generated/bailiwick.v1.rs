@@ -1920,6 +1920,10 @@ pub struct ExportResponse {
     #[prost(message, repeated, tag = "15")]
     #[serde(deserialize_with = "crate::json_field::read_messages")]
     pub guests: ::prost::alloc::vec::Vec<GuestExport>,
+    /// The reason why the user's own consent would change nothing at home: PARENTAL_REQUIRED or CONSENT_NO_EFFECT. Only
+    /// the export of the user's home has it.
+    #[prost(string, optional, tag = "16")]
+    pub consent_obstacle: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// The data that stand under the id of a merged guest.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]

@@ -12,6 +12,7 @@ mod sealing;
 use std::sync::Arc;
 
 use bailiwick_core::ids::{DomainId, UnixMillis};
+use bailiwick_core::policy::{Consent, ReasonCode, RequestFacts, decide_with};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::{v1, validate};
 use prost::Message as _;
@@ -31,6 +32,7 @@ use super::UserService;
 use super::caller::VerifiedCaller;
 use super::grpc::MESSAGE_BYTES_MAX;
 use super::user::access::LocalUser;
+use super::user::context::UserContext;
 use super::user_controls::{interests_to_proto, time_to_rfc3339};
 
 /// The bytes of a page's events. The rest of a message is for blocks and decisions.
@@ -53,7 +55,24 @@ impl UserService {
         export.visitor_slices.extend(unerased.iter().map(DomainId::to_string));
         export.visitor_slices.sort();
         export.visitor_slices.dedup();
+        export.consent_obstacle = self.find_consent_obstacle(caller, &user)?;
         Ok(export)
+    }
+
+    /// Returns the reason why the caller's own consent would change nothing at home. The decision that it tries reads
+    /// no profile, so it is not logged.
+    fn find_consent_obstacle(
+        &self,
+        caller: &VerifiedCaller,
+        user: &LocalUser,
+    ) -> Result<Option<String>, Failure> {
+        let stored = UserContext::from_home(&self.users.read_known(user)?);
+        let facts = stored.request_facts(caller, self.context.anonymous_service);
+        let law = self.context.resolve_policy(caller.home(), caller.home());
+        let decision = decide_with(&law, &RequestFacts { consent: Consent::Granted, ..facts });
+
+        let mut obstacles = [ReasonCode::ParentalRequired, ReasonCode::ConsentNoEffect].into_iter();
+        Ok(obstacles.find(|code| decision.reasons.contains(*code)).map(|code| code.to_string()))
     }
 
     /// Exports what this domain has of the caller, wherever the caller's home is. Rows that a move has left behind come

@@ -105,7 +105,7 @@ impl UserContext {
         }
     }
 
-    fn from_home(known: &UserPrivacyState) -> Self {
+    pub(in crate::service) fn from_home(known: &UserPrivacyState) -> Self {
         // It doesn't matter here when the token was issued: a recommendation stores nothing, and events are checked
         // again before they are stored.
         let mut choices = known.check_access(DataOrigin::from_request(None)).choices;
