@@ -151,7 +151,7 @@ class ThreeRegions(unittest.TestCase):
         env = self.env | {"BAILIWICK_NODE_LISTEN__ADMIN": "0.0.0.0:7200"}
         if " join " in command:
             command += f" --dir {self.folder}/{name}/etc --data-dir {self.folder}/{name}/data"
-        words = [*self.net.enter(name), "sh", "-c", f"exec {command}"]
+        words = [*self.net.enter(name), "sh", "-c", f"exec {command} --bind 0.0.0.0"]
         process = Process(words, self.folder / f"{name}.log", env, cwd=self.shop)
         self.net.processes[name] = process
 
