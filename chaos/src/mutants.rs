@@ -103,6 +103,7 @@ fn detecting_scenario(mutant: Mutant) -> (Scenario, &'static str) {
         Mutant::CountTwice => (Scenario::Calm, "counted once"),
         Mutant::WidenPack => (Scenario::Calm, "lawful"),
         Mutant::TellAbroad => (Scenario::Calm, "pinned stays home"),
+        Mutant::LoseLocation => (Scenario::Calm, "a visit has one location"),
         Mutant::GrantTwice => (Scenario::Weather, "one leader a term"),
         Mutant::AppliedFalls => (Scenario::Calm, "applied only rises"),
         Mutant::SkipApply => (Scenario::Calm, "replicas agree"),

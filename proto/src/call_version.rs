@@ -29,8 +29,10 @@ impl CallVersion {
     /// The release for a move names another id, events come in a batch, a row has `infer_language`, a goal or `ask`,
     /// an item has former ids, and an imported line has switches.
     pub const NINTH: Self = Self(9);
+    /// A caller has other locations.
+    pub const TENTH: Self = Self(10);
     /// The newest version that this release knows.
-    pub const NEWEST: Self = Self::NINTH;
+    pub const NEWEST: Self = Self::TENTH;
 
     /// Returns the path under which only nodes of this version or a later one serve a method.
     #[must_use]

@@ -53,6 +53,7 @@ mod tests {
             asked_ms: -5,
             user: None,
             timeout_ms: Some(1000),
+            other_locations: vec!["IN".into()],
         };
         for caller in [Caller { token: None, ..named.clone() }, named] {
             let mut metadata = MetadataMap::new();

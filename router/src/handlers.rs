@@ -14,8 +14,9 @@ use bailiwick_proto::routes::{AnyAnswer, AnyRequest, EncodedList, Operation};
 use bailiwick_proto::{v1, validate};
 use prost::Message;
 
-use crate::admission::admitted_request::{AdmittedRequest, locate_address, parse_address};
+use crate::admission::admitted_request::{AdmittedRequest, parse_address};
 use crate::admission::key_quota::check_batch_size;
+use crate::admission::location::RequestLocation;
 use crate::metrics::{RequestLabels, VariantLabels};
 use crate::state::{RouterState, UNAVAILABLE_RETRY_DELAY};
 use crate::topology::{ClusterView, LoadedPack};
@@ -114,6 +115,7 @@ impl RouterState {
             Some(url) => Some(self.replace_dead_edge(url)),
             None => admitted.home_edge.clone(),
         };
+        response.rest.event_edge.clone_from(&admitted.event_edge);
         self.count_variant(&response.rest);
         Ok(response)
     }
@@ -231,7 +233,8 @@ impl RouterState {
         {
             let address = parse_address(&text)
                 .ok_or_else(|| Failure::invalid_field("address", "address is not an IP address"))?;
-            entry.jurisdiction = Some(locate_address(&self.config, Some(address)).to_string());
+            entry.jurisdiction =
+                Some(RequestLocation::from_address(&self.config, Some(address)).place.to_string());
         }
         Ok(())
     }
@@ -248,13 +251,18 @@ impl RouterState {
 
     fn list_edges(&self, admitted: &AdmittedRequest) -> v1::ListEdgesResponse {
         let view = self.cluster_view.current();
-        let location = &admitted.location;
+        let location = &admitted.location.place;
         let today = admitted.received_at.utc_date().unwrap_or_default();
         let law = view.resolve_policy(location, location, today, admitted.started_at);
+        // An API key can name any location, so a signature would let a browser use it too.
+        let is_signed = admitted.server_key.is_none();
 
         v1::ListEdgesResponse {
             edges: self.order_edges(&view, law.location.domain.as_ref()),
             location: location.to_string(),
+            visit_location: is_signed
+                .then(|| admitted.location.to_statement(&view, admitted.received_at)),
+            is_location_known: Some(admitted.location.is_known()),
         }
     }
 

@@ -10,7 +10,7 @@
 //! |---|---|
 //! | `serve`, `request_body` | ports, connections, and the reading of bodies |
 //! | `http`, `grpc` | the two forms of the API; `http` also has the OpenAPI document and the shoppers' pages |
-//! | `admission` | a request's headers, its token or key, and the limits that shed load |
+//! | `admission` | a request's headers, its token or key, its location, and the limits that shed load |
 //! | `state` | admits a request, and decides its upper bound. It has the delays of `Retry-After` |
 //! | `handlers`, `upload` | the routes that do more than forward |
 //! | `upstream` | the choice of a node, retries, and the lease on the packs |

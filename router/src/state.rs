@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use bailiwick_auth::{KeyMode, TokenVerifier, VerifiedToken, is_server_key};
+use bailiwick_auth::{KeyMode, TokenVerifier, is_server_key};
 use bailiwick_base::TaskSupervisor;
 use bailiwick_base::clock::Clock;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, UnixMillis};
 use bailiwick_core::policy::{
-    ApplicablePolicy, EventPlacement, HomeStatus, ProfileRead, RequestFacts,
+    ApplicablePolicy, EventPlacement, HomeStatus, ProfileRead, RequestFacts, Service,
     are_events_linked_at_home, decide_with, find_possible_profile_read,
 };
 use bailiwick_core::routing::{
@@ -30,6 +30,7 @@ use crate::admission::client_address::{ClientAddresses, peer_ip};
 use crate::admission::fairness::ClientStanding;
 use crate::admission::key_quota::KeyQuotas;
 use crate::admission::limiter::{AdaptiveLimiter, AdmissionPermit};
+use crate::admission::location::{RequestLocation, VisitContext, is_redirected};
 use crate::admission::peer_limit::PeerLimit;
 use crate::config::RoutingConfig;
 use crate::metrics::RouterMetrics;
@@ -117,6 +118,8 @@ pub(crate) enum Rejection {
     Redirect {
         /// The URL of that router.
         edge: String,
+        /// For events, the statement of their location.
+        statement: Option<String>,
     },
 }
 
@@ -212,10 +215,14 @@ impl RouterState {
         let started_at = Instant::now();
         let received_at = (self.clock)();
         let token = admitted_request::parse_bearer_token(headers)?;
+        // Without a token, events would be accepted, and count only for the report.
+        if token.is_none() && is_redirected(&parts.uri) {
+            return Err(Failure::new(ErrorKind::Unauthenticated, "a bearer token is needed").into());
+        }
         let has_key = token.is_some_and(is_server_key);
-        let location = admitted_request::resolve_location(&self.config, headers, peer, has_key)?;
+        let location = RequestLocation::from_request(&self.config, headers, peer, has_key)?;
         let VerifiedBearer { verified, server_key } = self
-            .verify_bearer(operation, token, headers, &location, received_at)
+            .verify_bearer(operation, token, headers, &location.place, received_at)
             .map_err(Rejection::Failed)?;
         let default = operation.default_timeout(self.config.limits.request_timeout);
         let stated_timeout = admitted_request::timeout(headers)?;
@@ -235,8 +242,20 @@ impl RouterState {
             round_trip: Duration::ZERO,
             route: RequestRoute::Unavailable,
             home_edge: None,
+            event_edge: None,
         };
-        self.choose_route(&mut admitted)?;
+        let view = self.cluster_view.current();
+        // No location has a say in a user's choices and rights, and an API key states the location itself.
+        if matches!(operation.route_class(), RouteClass::List | RouteClass::Events) && !has_key {
+            let visit = VisitContext {
+                view: &view,
+                home: admitted.verified.as_ref().map(|verified| &verified.home),
+                facts: best_case_facts(&admitted),
+                now: received_at,
+            };
+            admitted.location.add_statements(parts, &visit);
+        }
+        self.choose_route(&view, &mut admitted)?;
         Ok(admitted)
     }
 
@@ -320,10 +339,13 @@ impl RouterState {
     }
 
     /// Chooses the domains that may answer the request, or redirects it.
-    fn choose_route(&self, admitted: &mut AdmittedRequest) -> Result<(), Rejection> {
-        let view = self.cluster_view.current();
+    fn choose_route(
+        &self,
+        view: &ClusterView,
+        admitted: &mut AdmittedRequest,
+    ) -> Result<(), Rejection> {
         let class = admitted.operation.route_class();
-        let law = resolve_policy(&view, admitted, (self.clock)());
+        let law = resolve_policy(view, admitted, (self.clock)());
         if matches!(class, RouteClass::Events | RouteClass::UserData)
             && view.lease_left(admitted.started_at).is_none()
             && !self.can_buffer_here(admitted, &law)
@@ -338,7 +360,14 @@ impl RouterState {
         // A node here says why nothing is kept for a place whose domain the cluster lacks.
         let exists = |domain: &&DomainId| class == RouteClass::List || view.has_domain(domain);
         let home = home.filter(exists);
-        admitted.home_edge = home.and_then(|home| self.find_edge(&view, home));
+        admitted.home_edge = home.and_then(|home| self.find_edge(view, home));
+        if class == RouteClass::List && admitted.server_key.is_none() {
+            let domain = match choose_event_home(admitted, &law) {
+                EventHome::Home => &law.home.domain,
+                EventHome::Location => &law.location.domain,
+            };
+            admitted.event_edge = domain.as_ref().and_then(|domain| self.find_edge(view, domain));
+        }
         let mut up = view.reachable_domains();
         // INVARIANT: an API key never reaches a node or an edge of another domain.
         if let Some((key, _)) = &admitted.server_key {
@@ -351,7 +380,7 @@ impl RouterState {
         let processors = if admitted.operation.is_local() {
             Vec::new()
         } else {
-            list_processor_domains(&view, &law, class)
+            list_processor_domains(view, &law, class)
         };
         let places = RoutingContext {
             local_domain: &self.local_domain,
@@ -365,8 +394,12 @@ impl RouterState {
             reachable: &up,
         };
         match route_request(choose_purpose(admitted, class, &law), &places) {
-            RequestRoute::Redirect(to) => match self.find_edge(&view, &to) {
-                Some(edge) => Err(Rejection::Redirect { edge }),
+            RequestRoute::Redirect(to) => match self.find_edge(view, &to) {
+                Some(edge) => {
+                    let statement = (class == RouteClass::Events)
+                        .then(|| admitted.location.to_statement(view, admitted.received_at));
+                    Err(Rejection::Redirect { edge, statement })
+                }
                 None => {
                     let message = format!(
                         "this belongs to domain {to}, whose nodes name no `edge`: send it to a router there; nothing was stored"
@@ -377,7 +410,7 @@ impl RouterState {
             RequestRoute::Unavailable => Err(unreachable_failure().into()),
             route @ RequestRoute::Forward(_) => {
                 admitted.route = route;
-                admitted.round_trip = self.max_round_trip(&view, admitted, home);
+                admitted.round_trip = self.max_round_trip(view, admitted, home);
                 Ok(())
             }
         }
@@ -470,13 +503,14 @@ fn resolve_policy(
     admitted: &AdmittedRequest,
     now: UnixMillis,
 ) -> Arc<ApplicablePolicy> {
-    let home = admitted.verified.as_ref().map_or(&admitted.location, |verified| &verified.home);
+    let location = &admitted.location.place;
+    let home = admitted.verified.as_ref().map_or(location, |verified| &verified.home);
     // No pack is in force on a date outside the calendar.
     let on = now.utc_date().unwrap_or(jiff::civil::Date::MIN);
     if admitted.operation.route_class() == RouteClass::Events {
-        return view.resolve_last_known(home, &admitted.location, on);
+        return view.resolve_last_known(home, location, on);
     }
-    view.resolve_policy(home, &admitted.location, on, admitted.started_at)
+    view.resolve_policy(home, location, on, admitted.started_at)
 }
 
 fn choose_purpose(
@@ -484,45 +518,50 @@ fn choose_purpose(
     class: RouteClass,
     law: &ApplicablePolicy,
 ) -> RequestPurpose {
-    let Some(verified) = &admitted.verified else {
+    if admitted.verified.is_none() {
         return match class {
             RouteClass::List => RequestPurpose::Recommend { read: ProfileRead::Nowhere },
             _ => RequestPurpose::Shared,
         };
-    };
+    }
     match class {
         RouteClass::Shared => RequestPurpose::Shared,
         RouteClass::UserData => RequestPurpose::UserData,
         RouteClass::List => {
-            let read = match find_possible_profile_read(law, &best_case_facts(admitted, verified)) {
+            let read = match find_possible_profile_read(law, &best_case_facts(admitted)) {
                 ProfileRead::Location if are_events_linked_at_home(law) => ProfileRead::Home,
                 read => read,
             };
             RequestPurpose::Recommend { read }
         }
-        RouteClass::Events => {
-            let place =
-                match decide_with(law, &best_case_facts(admitted, verified)).linked_placement {
-                    EventPlacement::Linked(domain) if law.home.domain.as_ref() != Some(&domain) => {
-                        EventHome::Location
-                    }
-                    _ => EventHome::Home,
-                };
-            RequestPurpose::Events { place }
+        RouteClass::Events => RequestPurpose::Events { place: choose_event_home(admitted, law) },
+    }
+}
+
+fn choose_event_home(admitted: &AdmittedRequest, law: &ApplicablePolicy) -> EventHome {
+    if law.home.domain == law.location.domain {
+        return EventHome::Home;
+    }
+    match decide_with(law, &best_case_facts(admitted)).linked_placement {
+        EventPlacement::Linked(domain) if law.home.domain.as_ref() != Some(&domain) => {
+            EventHome::Location
         }
+        _ => EventHome::Home,
     }
 }
 
 /// Returns the facts of the request's headers, with the choices that grant the most.
-fn best_case_facts(admitted: &AdmittedRequest, verified: &VerifiedToken) -> RequestFacts {
-    let asking = RequestFacts {
-        age_band: verified.age_band,
-        age_assurance: verified.age_assurance,
-        gpc: admitted.gpc,
-        home_status: HomeStatus::Reachable,
-        ..RequestFacts::anonymous(verified.app.service)
+fn best_case_facts(admitted: &AdmittedRequest) -> RequestFacts {
+    let asking = match &admitted.verified {
+        Some(verified) => RequestFacts {
+            age_band: verified.age_band,
+            age_assurance: verified.age_assurance,
+            ..RequestFacts::anonymous(verified.app.service)
+        },
+        None => RequestFacts::anonymous(Service::General),
     };
-    asking.most_permissive()
+    RequestFacts { gpc: admitted.gpc, home_status: HomeStatus::Reachable, ..asking }
+        .most_permissive()
 }
 
 /// The domains that may process the request, nearest first. Personal data may go only where both laws allow it.

@@ -10,5 +10,6 @@ mod grpc;
 mod hints;
 mod http;
 mod load;
+mod locations;
 mod old_nodes;
 mod places;

@@ -135,8 +135,8 @@ function checkFollowedRedirectStillNamesHome(): void
 
     $result = $abroad->recommend(recommend_request: new RecommendRequest());
     $view->getEvents()[0]->setLogId($result->getDecision()->getLogId());
-    $answer = $abroad->recordEvents(record_events_request: $view);
-    expectSame(getenv('EU_EDGE'), $answer->getHomeEdge(), 'home_edge of a view that lost its token');
+    $failure = expectFailure(401, fn () => $abroad->recordEvents(record_events_request: $view));
+    expectSame(getenv('EU_EDGE'), $failure->getResponseObject()->getHomeEdge(), 'home_edge of a view that lost its token');
 }
 
 function checkUserConsentsExportsAndErases(): void

@@ -303,7 +303,9 @@ async fn events_and_controls_abroad_are_sent_home() {
         let sent = tim.client_at("us").send(method.clone(), path, Bytes::from(body)).await.unwrap();
         assert_eq!(sent.status.as_u16(), 307, "{method} {path}");
         let to = sent.headers["location"].to_str().unwrap();
+        let (to, location) = to.split_once("?_=redirected.").unwrap_or((to, ""));
         assert_eq!(to, format!("{}{path}", cluster.router_url("eu")));
+        assert_eq!(location.starts_with("US-CA."), path == "/v1/events", "{path}");
     }
     assert_eq!(tim.export().await.unwrap().events, []);
 }

@@ -54,12 +54,19 @@ impl SimResponse {
 pub struct SimClient {
     router: Arc<EmbeddedRouter>,
     bearer: String,
+    visit_location: Option<String>,
 }
 
 impl SimClient {
     /// Creates a client with this token.
     pub fn new(router: &Arc<EmbeddedRouter>, token: &str) -> Self {
-        Self { router: Arc::clone(router), bearer: format!("Bearer {token}") }
+        Self { router: Arc::clone(router), bearer: format!("Bearer {token}"), visit_location: None }
+    }
+
+    /// Returns the same client, which states the location that another router has signed.
+    #[must_use]
+    pub fn with_visit_location(&self, visit_location: Option<String>) -> Self {
+        Self { visit_location, ..self.clone() }
     }
 
     /// Sends JSON, or an empty body if `body` is null.
@@ -76,14 +83,16 @@ impl SimClient {
         kind: &str,
         text: String,
     ) -> SimResponse {
-        let request = Request::builder()
+        let mut request = Request::builder()
             .method(method)
             .uri(path)
             .header(http::header::AUTHORIZATION, &self.bearer)
             .header(http::header::CONTENT_TYPE, kind)
-            .header(http::header::CONTENT_LENGTH, text.len())
-            .body(text);
-        self.router.send(request.unwrap_or_default()).await
+            .header(http::header::CONTENT_LENGTH, text.len());
+        if let Some(location) = &self.visit_location {
+            request = request.header("x-visit-location", location);
+        }
+        self.router.send(request.body(text).unwrap_or_default()).await
     }
 
     /// Sends a `GET` request.

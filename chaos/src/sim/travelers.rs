@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use bailiwick_proto::v1;
-use http::Method;
+use http::{Method, StatusCode};
 use serde_json::json;
 use tokio::time::sleep;
 
@@ -15,6 +15,7 @@ use super::cluster::SimCluster;
 use super::observe::PromiseViolation;
 
 const PROMISE: &str = "distance is no fault";
+const ONE_LOCATION: &str = "a visit has one location";
 const HOME: &str = "US-CA";
 /// The number of lists, and of events.
 const TRIPS: usize = 4;
@@ -37,7 +38,21 @@ pub(super) async fn check_traveler(
     give_consent(&at_home).await?;
     let mut faults = check_lists(&in_india).await;
     faults.extend(check_events(&in_germany).await);
-    Ok(faults.into_iter().map(|fault| (PROMISE, fault)).collect())
+    let mut violations: Vec<_> = faults.into_iter().map(|fault| (PROMISE, fault)).collect();
+    violations.extend(check_failover(&in_germany, &at_home).await);
+    Ok(violations)
+}
+
+/// Sends a like from Germany to the router at home, which must not take it.
+async fn check_failover(in_germany: &SimClient, at_home: &SimClient) -> Option<PromiseViolation> {
+    let listed: v1::ListEdgesResponse = in_germany.get("/v1/edges").await.parse_body()?;
+    let app = at_home.with_visit_location(listed.visit_location);
+    let like = json!({"events": [{"id": "failover", "item": "shelf-1", "kind": "like"}]});
+    let answer = app.send(Method::POST, "/v1/events", &like).await;
+
+    let is_sent_back = answer.status == StatusCode::TEMPORARY_REDIRECT || answer.has_no_effect();
+    let fault = format!("home answers a like from Germany with {}", answer.summarize());
+    (!is_sent_back).then_some((ONE_LOCATION, fault))
 }
 
 async fn give_consent(app: &SimClient) -> Result<(), SimError> {

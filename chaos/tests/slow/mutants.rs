@@ -81,6 +81,7 @@ mutants! {
     counts_that_go_beyond_a_pack_s_reach: ShareBeyondReach,
     shared_counts_that_include_every_visitor: CountAllVisitors,
     one_user_who_steers_as_many: SteerByOnePerson,
+    a_router_that_loses_a_traveler_s_location: LoseLocation,
 }
 
 #[test]

@@ -116,11 +116,13 @@ pub enum Mutant {
     CountAllVisitors,
     /// Each result and each reaction of one user counts as another person for shares, exposure and answers.
     SteerByOnePerson,
+    /// A router ignores the location that the first router of a visit has signed.
+    LoseLocation,
 }
 
 impl Mutant {
     /// All bugs.
-    pub const ALL: [Self; 48] = [
+    pub const ALL: [Self; 49] = [
         Self::SkipSync,
         Self::AcknowledgeEarly,
         Self::StaleConsent,
@@ -169,6 +171,7 @@ impl Mutant {
         Self::ShareBeyondReach,
         Self::CountAllVisitors,
         Self::SteerByOnePerson,
+        Self::LoseLocation,
     ];
 
     /// Returns the bug's name, which is its value in [`MUTANT_ENV_VAR`].
@@ -222,6 +225,7 @@ impl Mutant {
             Self::ShareBeyondReach => "share-beyond-reach",
             Self::CountAllVisitors => "count-all-visitors",
             Self::SteerByOnePerson => "steer-by-one-person",
+            Self::LoseLocation => "lose-location",
         }
     }
 }

@@ -1,4 +1,5 @@
-//! The secrets of the cluster, and what they protect: revisions of the catalog, tokens of pages, and ids of lists.
+//! The secrets of the cluster, and what they protect: revisions of the catalog, tokens of pages, ids of lists, and the
+//! locations of visits.
 //!
 //! Apps hold such values. So a former secret still opens them for a while, and a new one seals none until all nodes
 //! have fetched it.
@@ -42,6 +43,8 @@ pub(crate) struct ClusterKeys {
     pub(crate) pages: PageKey,
     pub(crate) log_ids: LogIdKey,
     pub(crate) revisions: RevisionKeys,
+    /// The key that routers get, to sign the location of a visit.
+    pub(crate) locations: SecretKey,
 }
 
 impl ClusterKeys {
@@ -51,6 +54,7 @@ impl ClusterKeys {
             pages: PageKey::new(&secret),
             log_ids: LogIdKey::new(&secret),
             revisions: RevisionKeys::new(&secret, home.clone(), domain_secret),
+            locations: secret.derive_key("visit locations"),
             secret,
         }
     }

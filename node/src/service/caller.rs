@@ -44,6 +44,8 @@ pub(super) struct VerifiedCaller {
     /// The place of the request, as the router says. It can only make the answer stricter or move it, since the
     /// home's law applies as well.
     pub(super) location: Jurisdiction,
+    /// Other places where the request may have been made. None of them has a stricter policy.
+    pub(super) other_locations: Vec<Jurisdiction>,
     /// The global privacy control.
     pub(super) gpc: GlobalPrivacyControl,
     /// True if the router could not reach the user's home.
@@ -199,6 +201,11 @@ impl VerifiedCaller {
     }
 }
 
+fn parse_location(code: String) -> Result<Jurisdiction, Failure> {
+    Jurisdiction::new(code)
+        .map_err(|error| Failure::invalid_field("caller.location", error.to_string()))
+}
+
 impl ServiceContext {
     /// Returns the token of an administrator who may make a statement for all homes of this domain.
     pub(super) fn require_domain_admin<'a>(
@@ -294,8 +301,9 @@ impl ServiceContext {
     }
 
     fn verify_caller(&self, caller: edge::Caller) -> Result<VerifiedCaller, Failure> {
-        let location = Jurisdiction::new(caller.location)
-            .map_err(|error| Failure::invalid_field("caller.location", error.to_string()))?;
+        let location = parse_location(caller.location)?;
+        let other_locations =
+            caller.other_locations.into_iter().map(parse_location).collect::<Result<_, _>>()?;
         let mut token = caller.token;
         let api_key = token.take_if(|bearer| is_server_key(bearer));
         let verified = match &api_key {
@@ -321,6 +329,7 @@ impl ServiceContext {
             token,
             api_key,
             location,
+            other_locations,
             gpc: if caller.gpc { GlobalPrivacyControl::Sent } else { GlobalPrivacyControl::Absent },
             home_unreachable: caller.home_unreachable,
             requested_at: UnixMillis(caller.asked_ms),
@@ -376,6 +385,7 @@ impl ServiceContext {
             guest: None,
             is_present: true,
             location: verified.home.clone(),
+            other_locations: Vec::new(),
             verified_token: Some(verified),
             token: Some(token.to_owned()),
             gpc: GlobalPrivacyControl::Absent,

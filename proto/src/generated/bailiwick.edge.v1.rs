@@ -54,6 +54,9 @@ pub struct Caller {
     /// The time for which the router waits for this answer.
     #[prost(uint32, optional, tag = "8")]
     pub timeout_ms: ::core::option::Option<u32>,
+    /// Other jurisdictions where the request may have been made. The items that are barred there are left out too.
+    #[prost(string, repeated, tag = "9")]
+    pub other_locations: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// The user that a server key speaks for, with the claims of a token.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -123,6 +126,9 @@ pub struct Topology {
     /// The server keys of all domains. They come only with `packs`.
     #[prost(message, repeated, tag = "13")]
     pub server_keys: ::prost::alloc::vec::Vec<crate::v1::ServerKey>,
+    /// The key with which all routers of the cluster sign the location of a visit.
+    #[prost(bytes = "vec", tag = "14")]
+    pub location_key: ::prost::alloc::vec::Vec<u8>,
 }
 /// Certificates of one domain that no longer count.
 #[derive(Clone, PartialEq, ::prost::Message)]

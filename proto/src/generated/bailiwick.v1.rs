@@ -529,7 +529,7 @@ pub struct RecommendResponse {
     #[prost(message, optional, tag = "4")]
     #[serde(deserialize_with = "crate::json_field::read_message")]
     pub served_by: ::core::option::Option<ServedBy>,
-    /// The edge of the user's home domain. It takes the user's events and changes of consent.
+    /// The edge of the user's home domain. It takes the user's privacy choices.
     #[prost(string, optional, tag = "5")]
     pub home_edge: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "6")]
@@ -567,6 +567,10 @@ pub struct RecommendResponse {
     /// True if this result was drawn to ask "Were these useful?". Send the answer to `POST /v1/feedback`.
     #[prost(bool, optional, tag = "16")]
     pub ask: ::core::option::Option<bool>,
+    /// The edge that takes the events of this visit. It differs from `home_edge` if a traveler's events must stay where
+    /// they are made. Absent with an API key.
+    #[prost(string, optional, tag = "17")]
+    pub event_edge: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -671,7 +675,7 @@ pub struct UserToken {
     #[prost(string, tag = "2")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub expires_at: ::prost::alloc::string::String,
-    /// The edge that takes the user's events and choices.
+    /// The edge that takes the user's privacy choices.
     #[prost(string, optional, tag = "3")]
     pub home_edge: ::core::option::Option<::prost::alloc::string::String>,
     /// The link to the page of the user's data. It needs the scope `person`. Its own token opens only that page.
@@ -813,6 +817,13 @@ pub struct ListEdgesResponse {
     #[prost(string, tag = "2")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub location: ::prost::alloc::string::String,
+    /// That jurisdiction, signed for 15 minutes. Send it as `X-Visit-Location` with recommendations and events, so that
+    /// other routers apply it too. Absent with an API key.
+    #[prost(string, optional, tag = "3")]
+    pub visit_location: ::core::option::Option<::prost::alloc::string::String>,
+    /// True if a trusted proxy or the caller's address gave the jurisdiction. Otherwise it is the router's own.
+    #[prost(bool, optional, tag = "4")]
+    pub is_location_known: ::core::option::Option<bool>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]

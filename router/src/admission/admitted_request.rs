@@ -7,7 +7,7 @@ use std::time::Duration;
 use bailiwick_auth::{KeyUse, VerifiedToken};
 use bailiwick_core::distance::allow_travel_time;
 use bailiwick_core::error_kind::ErrorKind;
-use bailiwick_core::ids::{Jurisdiction, UnixMillis};
+use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::policy::{AgeAssurance, GlobalPrivacyControl, HomeStatus};
 use bailiwick_core::routing::RequestRoute;
 use bailiwick_proto::call_version::CallVersion;
@@ -19,12 +19,10 @@ use rand::RngExt as _;
 use tokio::time::Instant;
 
 use super::fairness::ClientStanding;
-use crate::config::{RoutingConfig, TIMEOUT_MAX};
+use super::location::RequestLocation;
+use crate::config::TIMEOUT_MAX;
 
 const GPC: HeaderName = HeaderName::from_static("sec-gpc");
-const JURISDICTION: HeaderName = HeaderName::from_static("x-client-jurisdiction");
-const CLIENT_ADDRESS: HeaderName = HeaderName::from_static("x-client-address");
-const FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 const TIMEOUT_MS: HeaderName = HeaderName::from_static("x-request-timeout-ms");
 const GRPC_TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
 
@@ -40,7 +38,7 @@ pub(crate) struct AdmittedRequest {
     pub(crate) verified: Option<Arc<VerifiedToken>>,
     /// Present if `token` is an API key.
     pub(crate) server_key: Option<(KeyUse, edge::NamedUser)>,
-    pub(crate) location: Jurisdiction,
+    pub(crate) location: RequestLocation,
     pub(crate) gpc: GlobalPrivacyControl,
     pub(crate) request_id: Arc<str>,
     pub(crate) started_at: Instant,
@@ -53,16 +51,19 @@ pub(crate) struct AdmittedRequest {
     pub(crate) round_trip: Duration,
     pub(crate) route: RequestRoute,
     pub(crate) home_edge: Option<String>,
+    /// For a recommendation, the edge that takes the user's events.
+    pub(crate) event_edge: Option<String>,
 }
 
 impl AdmittedRequest {
-    /// Returns the oldest version of a node that heeds every restriction in the token. An older node would decide for a
-    /// child by the guardian's age, and would believe a guessed age.
+    /// Returns the oldest version of a node that heeds every restriction in the headers. An older node would decide for a
+    /// child by the guardian's age, would believe a guessed age, and would show items that another location bars.
     pub(crate) fn version_needed(&self) -> CallVersion {
         let is_for_child = self.verified.as_ref().is_some_and(|token| token.child.is_some());
         let is_guess =
             self.verified.as_ref().is_some_and(|token| token.age_assurance == AgeAssurance::None);
         match self.operation.route_class() {
+            RouteClass::List if !self.location.others.is_empty() => CallVersion::TENTH,
             RouteClass::List | RouteClass::Events if is_guess => CallVersion::THIRD,
             RouteClass::List | RouteClass::Events if is_for_child => CallVersion::SECOND,
             _ => CallVersion::FIRST,
@@ -92,7 +93,8 @@ impl AdmittedRequest {
     pub(crate) fn to_caller(&self, home: HomeStatus, timeout: Duration) -> edge::Caller {
         edge::Caller {
             token: self.token.as_deref().map(str::to_owned),
-            location: self.location.to_string(),
+            location: self.location.place.to_string(),
+            other_locations: self.location.others.iter().map(ToString::to_string).collect(),
             gpc: self.gpc == GlobalPrivacyControl::Sent,
             home_unreachable: home == HomeStatus::Unreachable,
             request_id: self.request_id.to_string(),
@@ -130,68 +132,10 @@ pub(crate) fn parse_gpc(headers: &HeaderMap) -> GlobalPrivacyControl {
     if sent { GlobalPrivacyControl::Sent } else { GlobalPrivacyControl::Absent }
 }
 
-/// Returns the location of the request: the place that a trusted proxy or an API key names, else that of the visitor's
-/// address, else the router's own.
-pub(crate) fn resolve_location(
-    config: &RoutingConfig,
-    headers: &HeaderMap,
-    peer: Option<IpAddr>,
-    has_server_key: bool,
-) -> Result<Jurisdiction, Failure> {
-    let is_proxy = config.is_trusted_proxy(peer);
-    if is_proxy || has_server_key {
-        let as_place = |text: &str| text.parse().ok();
-        if let Some(place) =
-            read_single(headers, &JURISDICTION, as_place, "a jurisdiction such as EU-DE")?
-        {
-            return Ok(place);
-        }
-    }
-    let address = match (has_server_key, is_proxy) {
-        // The address of a backend says nothing about its user.
-        (true, _) => read_single(headers, &CLIENT_ADDRESS, parse_address, "an IP address")?,
-        (false, true) => find_forwarded_address(config, headers),
-        (false, false) => peer,
-    };
-    Ok(locate_address(config, address))
-}
-
-/// Returns the place of an address, or else the router's own.
-pub(crate) fn locate_address(config: &RoutingConfig, address: Option<IpAddr>) -> Jurisdiction {
-    let place = config.address_places.as_ref().and_then(|places| places.find_place(address?));
-    place.unwrap_or_else(|| config.location.clone())
-}
-
-fn read_single<T>(
-    headers: &HeaderMap,
-    name: &HeaderName,
-    parse: impl Fn(&str) -> Option<T>,
-    expected: &str,
-) -> Result<Option<T>, Failure> {
-    let refused =
-        |problem: &str| Failure::invalid_field(name.as_str(), format!("{name} {problem}"));
-    let mut found = headers.get_all(name).iter();
-    let Some(value) = found.next() else { return Ok(None) };
-    if found.next().is_some() {
-        // One of them may be the client's own, and a client must not choose its law.
-        return Err(refused("came twice; the proxy must replace the client's header"));
-    }
-    let parsed = value.to_str().ok().and_then(parse);
-    parsed.map(Some).ok_or_else(|| refused(&format!("is not {expected}")))
-}
-
 /// Some balancers add the port.
 pub(crate) fn parse_address(text: &str) -> Option<IpAddr> {
     let text = text.trim();
     text.parse().ok().or_else(|| text.parse().ok().map(|with_port: SocketAddr| with_port.ip()))
-}
-
-/// Returns the last address in `X-Forwarded-For` that is no trusted proxy. The client may have written the earlier ones.
-fn find_forwarded_address(config: &RoutingConfig, headers: &HeaderMap) -> Option<IpAddr> {
-    let lists =
-        headers.get_all(FORWARDED_FOR).into_iter().map(|list| list.to_str().unwrap_or_default());
-    let mut hops = lists.flat_map(|list| list.split(',')).rev().map(parse_address);
-    hops.find(|hop| !config.is_trusted_proxy(*hop)).flatten()
 }
 
 /// Returns the timeout that the client set, if any.
@@ -230,10 +174,7 @@ fn grpc_timeout(text: &str) -> Option<Duration> {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
-
     use super::*;
-    use crate::config::RouterLimits;
 
     fn headers(pairs: &[(&str, &str)]) -> HeaderMap {
         let mut map = HeaderMap::new();
@@ -276,28 +217,6 @@ mod tests {
         check(&[("authorization", "Bearer")], Ok(Some("")));
         check(&[("authorization", "Basic abc")], Err(()));
         check(&[("authorization", "Bearer a"), ("authorization", "Bearer b")], Err(()));
-    }
-
-    /// A router without ports knows no peers.
-    #[test]
-    fn an_unknown_peer_is_no_trusted_proxy() {
-        let config = RoutingConfig {
-            location: "EU-DE".parse().unwrap(),
-            seeds: Vec::new(),
-            edge_urls: BTreeMap::new(),
-            own_edge_url: None,
-            nodes_file: None,
-            address_places: None,
-            trusted_proxies: ["0.0.0.0/0", "::/0"].map(|all| all.parse().unwrap()).into(),
-            limits: RouterLimits::default(),
-        };
-        let headers = headers(&[("x-client-jurisdiction", "US-CA")]);
-        let check = |peer: Option<IpAddr>, expected: &str| {
-            let found = resolve_location(&config, &headers, peer, false).unwrap();
-            assert_eq!(found.to_string(), expected, "{peer:?}");
-        };
-        check(None, "EU-DE");
-        check("192.0.2.1".parse().ok(), "US-CA");
     }
 
     #[test]

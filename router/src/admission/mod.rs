@@ -9,6 +9,7 @@ pub(crate) mod client_address;
 pub(crate) mod fairness;
 pub(crate) mod key_quota;
 pub(crate) mod limiter;
+pub(crate) mod location;
 pub(crate) mod peer_limit;
 pub(crate) mod unread_answers;
 mod waiting_line;

@@ -63,7 +63,7 @@ async fn serve_operation(
     let peer = peer_ip(&parts.extensions);
     let admitted = match state.admit_request(operation, &parts).await {
         Ok(admitted) => Arc::new(admitted),
-        Err(Rejection::Redirect { edge: home }) => {
+        Err(Rejection::Redirect { edge: home, .. }) => {
             span.finish_redirected();
             return redirect_status(&home).into_http();
         }

@@ -28,6 +28,7 @@ use super::response::{
 use crate::admission::admitted_request::AdmittedRequest;
 use crate::admission::client_address::peer_ip;
 use crate::admission::fairness::mark_node_answer;
+use crate::admission::location::mark_redirect;
 use crate::request_body::{BodyError, decompress_body};
 use crate::span::RequestGuard;
 use crate::state::{Rejection, RouterState};
@@ -87,11 +88,14 @@ async fn handle_request(
 
     let admitted = match state.admit_request(operation, &parts).await {
         Ok(admitted) => admitted,
-        Err(Rejection::Redirect { edge }) => {
+        Err(Rejection::Redirect { edge, statement }) => {
             drain_body(&state, &parts, body);
             span.finish_redirected();
-            let path = parts.uri.path_and_query().map_or("/", |path| path.as_str());
-            return build_redirect_response(&edge, path);
+            let path = match statement {
+                Some(statement) => mark_redirect(&parts.uri, &statement),
+                None => parts.uri.path_and_query().map_or("/", |path| path.as_str()).to_owned(),
+            };
+            return build_redirect_response(&edge, &path);
         }
         Err(Rejection::Failed(refusal)) => {
             drain_body(&state, &parts, body);
@@ -171,7 +175,7 @@ fn read_query(parts: &Parts, operation: Operation) -> Result<Vec<(String, String
 
     let mut allowed = operation.query_parameters().to_vec();
     for (name, _) in &parameters {
-        // jQuery adds `_` as a cache buster.
+        // jQuery adds `_` as a cache buster, and a redirect has its mark there.
         if name == "_" {
             continue;
         }

@@ -393,6 +393,7 @@ async fn nodes(tasks: &TaskSupervisor) -> BTreeMap<String, FakeNode> {
             .map(|(domain, url)| (domain.to_owned(), url.to_owned()))
             .into(),
         lease_ms: 3000,
+        location_key: vec![7; 32],
         ..edge::Topology::default()
     }));
     let mut nodes = BTreeMap::new();

@@ -16,7 +16,15 @@ async fn a_request_goes_where_it_may_be_answered() {
         let (status, headers, found) =
             rig.send_as(home, "recommend events person", call, body).await;
         let shown = match (status, headers.get("location")) {
-            (307, Some(to)) => format!("-> {}", to.to_str().unwrap()),
+            (307, Some(to)) => {
+                let to = to.to_str().unwrap();
+                // The signature of the location changes with the time.
+                format!(
+                    "-> {}",
+                    to.split_once("US-NY.")
+                        .map_or(to.to_owned(), |(start, _)| format!("{start}US-NY"))
+                )
+            }
             (200, _) => found["served_by"]["domain"]
                 .as_str()
                 .or(found["stored"].as_str())
@@ -30,7 +38,7 @@ async fn a_request_goes_where_it_may_be_answered() {
     check("EU-DE", RECOMMEND, "{}", "eu").await;
     check("US-NY", RECOMMEND, "{}", "us").await;
     check("XX", RECOMMEND, "{}", "us").await;
-    check("EU-DE", EVENTS, EVENT, "-> http://eu.example:8080/v1/events").await;
+    check("EU-DE", EVENTS, EVENT, "-> http://eu.example:8080/v1/events?_=redirected.US-NY").await;
     check("US-NY", EVENTS, EVENT, "linked@us").await;
     let consent = ("GET", "/v1/me/consent?revision=users-eu-0%3A7");
     let home = "-> http://eu.example:8080/v1/me/consent?revision=users-eu-0%3A7";

@@ -15,6 +15,7 @@ use bailiwick_core::policy::{ApplicablePolicy, PackFile, PackSet, PackSource};
 use bailiwick_proto::{edge, v1};
 use jiff::civil::Date;
 use parking_lot::{Mutex, RwLock};
+use ring::hmac;
 use tokio::time::Instant;
 use tonic::transport::Channel;
 
@@ -74,6 +75,8 @@ pub(crate) struct ClusterView {
     pub(crate) suspensions: Arc<[v1::PolicySuspension]>,
     /// The API keys as the nodes of this domain last told them, with their version.
     pub(crate) server_keys: Arc<(u64, Vec<v1::ServerKey>)>,
+    /// The cluster's key for the locations of visits.
+    pub(crate) location_key: Option<hmac::Key>,
     /// The time at which the router last asked for the keys, and got an answer.
     pub(crate) keys_asked_at: Option<Instant>,
     /// The time at which the router asked for this view.
@@ -201,6 +204,7 @@ impl ClusterViewCell {
             public_drafts: Arc::new([]),
             suspensions: Arc::new([]),
             server_keys: Arc::default(),
+            location_key: None,
             keys_asked_at: None,
             asked_at: None,
             own_packs: None,
@@ -258,6 +262,9 @@ impl ClusterViewCell {
             asked_at: Some(asked),
             ..ClusterView::clone(&old)
         };
+        if let Some(key) = parse_location_key(&topology) {
+            view.location_key = Some(key);
+        }
         if is_authority {
             view.keys_asked_at = Some(asked);
             view.registered_nodes = self.parse_own_nodes(&topology.nodes);
@@ -298,12 +305,14 @@ impl ClusterViewCell {
         if old.own_packs.is_some() || topology.packs.is_empty() || old.version == topology.version {
             return;
         }
+        let location_key = parse_location_key(&topology);
         let (_, packs) = read_packs(topology.packs, &topology.hosts);
         *self.current.write() = Arc::new(ClusterView {
             version: topology.version,
             packs,
             policy_cache: Arc::default(),
             server_keys: Arc::new((topology.version, topology.server_keys)),
+            location_key,
             unconfirmed_since: Some(old.unconfirmed_since.unwrap_or_else(Instant::now)),
             ..ClusterView::clone(&old)
         });
@@ -369,6 +378,12 @@ impl ClusterViewCell {
         }
         edge_urls
     }
+}
+
+/// A node before release 0.8 sends no key.
+fn parse_location_key(topology: &edge::Topology) -> Option<hmac::Key> {
+    let key = &topology.location_key;
+    (!key.is_empty()).then(|| hmac::Key::new(hmac::HMAC_SHA256, key))
 }
 
 fn parse_node_address(node: &edge::TopologyNode) -> Option<NodeAddress> {

@@ -64,6 +64,7 @@ pub(super) const EXCEPTIONS: &[FieldException] = &[
     FieldException { routes: &LOG_AUDITS, fields: &["digest", "signature"] },
     FieldException { routes: LEARNING, fields: &["lists_run"] },
     FieldException { routes: &[CreateToken], fields: &["token", "data_page"] },
+    FieldException { routes: &[ListEdges], fields: &["visit_location"] },
     FieldException { routes: &[CreateProbe], fields: &["token", "marker", "probe"] },
     FieldException { routes: &[CreateServerKey], fields: &["secret"] },
     // Revisions and serving nodes. A group's log grows with the writes of all its users.

@@ -356,6 +356,7 @@ impl SlateRequest {
             query: &self.query,
             now: UnixMillis(1),
             location: &self.location,
+            other_locations: &[],
             age_min: 18,
             // Each slate is the user's first, so nothing is kept for it.
             history: &user.history.clone().into(),

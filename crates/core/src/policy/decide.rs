@@ -9,7 +9,7 @@ use super::{
     Consent, Decision, DecisionInput, DecisionTrace, EventPlacement, GlobalPrivacyControl,
     HomeStatus, JurisdictionRules, ListPurpose, LocalHour, PackSet, PersonalizationToggle,
     ProcessingBasis, ProfileRead, ReasonCode, ReasonCodeSet, RequestFacts, SensitiveConsent,
-    Signal, SignalSet,
+    Signal, SignalSet, Strictness as _,
 };
 use crate::ids::DomainId;
 
@@ -115,6 +115,44 @@ pub fn find_possible_profile_read(law: &ApplicablePolicy, facts: &RequestFacts) 
 pub fn are_events_linked_at_home(law: &ApplicablePolicy) -> bool {
     let (placement, _) = place_linked_event(law, HomeStatus::Reachable);
     matches!(placement, EventPlacement::Linked(domain) if law.home.domain.as_ref() == Some(&domain))
+}
+
+/// Returns whether `law` lets a request read, link and transfer nothing that `other` would not, and has all its floors.
+/// That must hold for any consent, purpose and hour, because a router knows none of the three.
+pub fn is_at_least_as_strict(
+    law: &ApplicablePolicy,
+    other: &ApplicablePolicy,
+    facts: &RequestFacts,
+) -> bool {
+    let [reach, other_reach] =
+        [law, other].map(|law| law.home.reach.intersection(&law.location.reach));
+    if !reach.is_subset(&other_reach) {
+        return false;
+    }
+
+    let hours = law.policy.meet(&other.policy).select_distinct_hours(LocalHour::all());
+    for consent in [Consent::Refused, Consent::None, Consent::Granted, Consent::Parental] {
+        for &purpose in ListPurpose::ALL {
+            for &local_hour in &hours {
+                let facts =
+                    RequestFacts { consent, purpose, local_hour, ..facts.most_permissive() };
+                if grants_more(&decide_with(law, &facts), &decide_with(other, &facts)) {
+                    return false;
+                }
+            }
+        }
+    }
+    true
+}
+
+fn grants_more(decision: &Decision, other: &Decision) -> bool {
+    !decision.granted_signals.is_subset(other.granted_signals)
+        || !decision.trace.storable_signals.is_subset(other.trace.storable_signals)
+        || decision.linked_placement != EventPlacement::None
+            && other.linked_placement == EventPlacement::None
+        || decision.trace.age > other.trace.age
+        || decision.diversity_floor() < other.diversity_floor()
+        || !decision.local_share().is_at_least_as_strict_as(&other.local_share())
 }
 
 fn assume_age(law: &ApplicablePolicy, terms: &CombinedTerms, facts: &RequestFacts) -> u8 {

@@ -33,7 +33,10 @@ pub use cases::{
     PolicyGuarantee, decision_to_cells, list_ended_guarantees, list_guarantees, shipped_cases,
 };
 pub use closed_enum::{ClosedEnum, EnumSet, ParseEnumError};
-pub use decide::{are_events_linked_at_home, decide, decide_with, find_possible_profile_read};
+pub use decide::{
+    are_events_linked_at_home, decide, decide_with, find_possible_profile_read,
+    is_at_least_as_strict,
+};
 pub use decision::{
     Decision, DecisionInput, DecisionTrace, EventPlacement, GlobalPrivacyControl, HomeStatus,
     RequestFacts,

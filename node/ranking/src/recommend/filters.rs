@@ -120,7 +120,9 @@ pub(super) fn build_item_filters(
     }
     filters.push(Box::new(UnavailableFilter));
     filters.push(Box::new(ExpiryFilter { now: input.now }));
-    filters.push(Box::new(JurisdictionFilter { location: input.location.to_canonical() }));
+    for location in std::iter::once(input.location).chain(input.other_locations) {
+        filters.push(Box::new(JurisdictionFilter { location: location.to_canonical() }));
+    }
     filters.push(Box::new(MinAgeFilter { age: input.age_min }));
     filters
 }

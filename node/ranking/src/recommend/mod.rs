@@ -99,6 +99,8 @@ pub struct RecommendationInput<'a> {
     pub now: UnixMillis,
     /// The user's location.
     pub location: &'a Jurisdiction,
+    /// Other places where the user may be. The items that are barred there are left out too.
+    pub other_locations: &'a [Jurisdiction],
     /// The youngest age that the user can have, in years.
     pub age_min: u8,
     /// The user's history. It is empty if nothing may be read.

@@ -132,6 +132,7 @@ impl QualityTest {
                 query: &RecommendQuery { limit, items: case.in_view.clone(), ..plain.clone() },
                 now: order.at,
                 location: &self.location,
+                other_locations: &[],
                 age_min: u8::MAX,
                 history: &history.into(),
                 disclosure: HistoryDisclosure::Named,

@@ -413,6 +413,7 @@ fn request<'a>(
         query,
         now: UnixMillis(1000),
         location,
+        other_locations: &[],
         age_min: 16,
         history: Box::leak(Box::new(history.clone().into())),
         disclosure: HistoryDisclosure::Named,

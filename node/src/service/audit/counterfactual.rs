@@ -168,6 +168,7 @@ impl RecommendService {
             query: &case.query,
             now: self.context.now(),
             location: &case.place,
+            other_locations: &[],
             age_min: case.age_min,
             history: &build_history(Some(record), &[], case.decision.granted_signals).into(),
             disclosure: HistoryDisclosure::Hidden,

@@ -148,6 +148,7 @@ impl ClusterService {
             revocations: view.ledger.revocations().to_vec(),
             domains: self.machine.trust.current().to_entries(),
             issuer: view.issuer_of(self.context.domain()),
+            location_key: self.context.keys.cluster.current_keys().locations.expose_secret().into(),
             ..edge::Topology::default()
         };
         if call.known_version != topology.version {

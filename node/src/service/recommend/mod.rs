@@ -419,6 +419,7 @@ impl RecommendService {
             query,
             now,
             location: &caller.location,
+            other_locations: &caller.other_locations,
             age_min: decision.trace.age,
             history: &history,
             disclosure,

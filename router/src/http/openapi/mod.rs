@@ -132,7 +132,7 @@ fn describe_responses(operation: Operation, schemas: &mut SchemaGenerator) -> Va
         found.insert(status.as_str().to_owned(), describe(description, &schema));
     }
     if operation.may_redirect() {
-        let message = "The user's home takes this: send it again to Location, with the token.";
+        let message = "Another domain takes this: send it again to Location, with the token.";
         found.insert("307".to_owned(), json!({ "description": message }));
     }
     for status in operation.failure_statuses() {
@@ -160,10 +160,16 @@ fn describe_parameters(operation: Operation) -> Vec<Value> {
         );
     let user_headers: &[&str] = if is_for_user { &USER_HEADERS } else { &[] };
     let place_headers: &[&str] = if has_place { &PLACE_HEADERS } else { &[] };
+    let is_in_visit = matches!(
+        operation,
+        Operation::Recommend | Operation::RecordEvents | Operation::RecordFeedback
+    );
+    let visit_headers: &[&str] = if is_in_visit { &["X-Visit-Location"] } else { &[] };
     let headers = user_headers
         .iter()
         .chain(place_headers)
         .chain(&["Sec-GPC", "X-Request-Timeout-Ms"])
+        .chain(visit_headers)
         .map(|name| (*name, "header"));
     let describe = |(name, place): (&str, &str)| {
         let schema = json!({ "type": "string" });

@@ -119,6 +119,19 @@ fn a_sold_out_item_a_block_an_event_and_a_refusal_each_change_the_very_next_answ
 }
 
 #[test]
+fn an_item_that_another_location_bars_stays_out() {
+    let mut visit = ShopVisit::new();
+    visit.change_item(json!({"item": "0200", "barred_in": ["DE"]}));
+    assert_eq!(visit.find_first(json!({})), "0200");
+    let other_locations = &["EU-DE".parse().unwrap()];
+    let ids = visit.with_input(json!({}), |input, catalog| {
+        let input = RecommendationInput { other_locations, ..*input };
+        list_ids(catalog, &recommend_items(&input, catalog))
+    });
+    assert_eq!(ids[0], "0201");
+}
+
+#[test]
 fn a_shared_slate_keeps_each_request_s_age_place_time_and_exclusions() {
     let mut visit = ShopVisit::new();
     visit.change_item(json!({"item": "0200", "min_age": 18}));
