@@ -59,6 +59,24 @@ fn check_residency(cluster: &Cluster) {
     );
 }
 
+#[cfg(debug_assertions)]
+#[test]
+fn the_audit_finds_routers_that_lose_a_traveler_s_location() {
+    use bailiwick_tests::cluster::{PATIENT_NODES, PATIENT_ROUTERS};
+
+    let settings = [PATIENT_ROUTERS, PATIENT_NODES, ("BAILIWICK_MUTANT", "lose-location")];
+    let cluster = Cluster::start_with_settings(BINARY, ClusterMode::SingleProcess, &settings);
+    let verdict = run_audit(&cluster, &["residency"]);
+    let hits = verdict["hits"].as_array().unwrap().iter().filter(|hit| hit["what"] == "location");
+    let mut stores: Vec<_> = hits.map(|hit| hit["store"].as_str().unwrap()).collect();
+    stores.sort_unstable();
+    assert_eq!(
+        (&verdict["ok"], stores),
+        (&json!(false), vec!["linked@in", "linked@us"]),
+        "{verdict}"
+    );
+}
+
 /// Writes Germany's report, verifies the file, and returns the warnings.
 fn sign_report(cluster: &Cluster, flags: &[&str]) -> String {
     let mut command = Command::new(BINARY);

@@ -11,6 +11,7 @@
 //! | `learning` | starts a training run, and waits for its model |
 //! | `residency` | the audit that searches each domain for the others' personal data |
 //! | `staff_key` | the file with a person's signing key |
+//! | `visit` | a user's calls to several edges, with one location |
 
 mod api;
 mod args;
@@ -24,6 +25,7 @@ mod retry;
 mod serve_folder;
 pub mod staff_key;
 mod token_source;
+mod visit;
 
 pub use api::{ApiClient, encode_lines};
 pub use args::RouterArgs;
@@ -31,3 +33,4 @@ pub use error::ClientError;
 pub use response::{RawResponse, parse_response};
 pub use retry::RetryBackoff;
 pub use serve_folder::ServeFolder;
+pub use visit::Visit;

@@ -1,5 +1,6 @@
 //! The residency audit. A made-up person of each domain uses every route from every edge. The other domains then
-//! search for the person's traces, before and after the erasure.
+//! search for the person's traces, before and after the erasure. The audit also checks that the events of a trip
+//! are stored in the same place, whichever edge they reach.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -8,7 +9,7 @@ use bailiwick_proto::routes::{BodyKind, Operation};
 use bailiwick_proto::v1;
 use serde_json::{Value, json};
 
-use crate::{ApiClient, ClientError, RetryBackoff, parse_response};
+use crate::{ApiClient, ClientError, RetryBackoff, Visit, parse_response};
 
 /// The leaks that a self-test plants on each node.
 const PLANTED_LEAKS: [(&str, &str); 7] = [
@@ -66,6 +67,11 @@ impl ResidencyVerdict {
             let place = file.as_ref().unwrap_or(store);
             if what == "tables" {
                 return format!("{node} has counts of {home}, which may not be there");
+            }
+            if what == "location" {
+                return format!(
+                    "{node} loses the location of a traveler of {home}, whose events become {store}"
+                );
             }
             format!("{node} has the {what} of a person of {home} in: {place}")
         })
@@ -162,6 +168,59 @@ impl TestPerson {
         }
         Ok(())
     }
+
+    /// Sends one view of a trip to the edge where it is made, and one to the edge at home, as after a failover. Home
+    /// must link the second nowhere but where the first is.
+    async fn check_location(
+        &self,
+        edge: &ApiClient,
+        verdict: &mut ResidencyVerdict,
+    ) -> Result<(), ClientError> {
+        let visit = Visit::begin(edge).await?;
+        let direct = send_view(&visit, edge, verdict).await;
+        let after_failover = send_view(&visit, &self.home, verdict).await;
+
+        if let (Some(direct), Some(store)) = (direct, after_failover)
+            && store.starts_with("linked")
+            && store != direct
+        {
+            verdict.hits.push(v1::ResidencyHit {
+                node: self.home.address().to_owned(),
+                home: self.probe.domain.clone(),
+                what: "location".to_owned(),
+                store,
+                file: None,
+            });
+        }
+        Ok(())
+    }
+}
+
+/// Sends a view as the SDKs do. Returns where it is stored, or notes why that is not known.
+async fn send_view(
+    visit: &Visit,
+    edge: &ApiClient,
+    verdict: &mut ResidencyVerdict,
+) -> Option<String> {
+    verdict.calls += 1;
+    let id = format!("audit-{}", verdict.calls);
+    let request = json!({"events": [{"id": id, "item": "audit", "kind": "view"}]});
+    let mut backoff = RetryBackoff::new(RETRY_TIME_MAX);
+    let began = Instant::now();
+    let problem = loop {
+        match visit.post::<_, v1::RecordEventsResponse>(edge, "/v1/events", &request).await {
+            Ok(answer) if !answer.is_buffered() => return Some(answer.stored),
+            Ok(_) if began.elapsed() < RETRY_TIME_MAX => tokio::time::sleep(BUFFERED_PAUSE).await,
+            Ok(_) => break "it is only buffered".to_owned(),
+            Err(error) => {
+                if let Err(error) = backoff.wait_for_retry(error).await {
+                    break error.to_string();
+                }
+            }
+        }
+    };
+    verdict.problems.insert(format!("{} takes no view of a trip: {problem}", edge.address()));
+    None
 }
 
 async fn make_up_person(auditor: &ApiClient) -> Result<TestPerson, ClientError> {
@@ -238,6 +297,7 @@ impl ResidencyAudit {
                 }
                 let edge = person.home.with_address(&edge.url)?;
                 person.visit(&edge, &mut self.verdict).await?;
+                person.check_location(&edge, &mut self.verdict).await?;
                 person.call(&edge, Operation::Erase, "").await?;
             }
             person.slices =

@@ -1,10 +1,10 @@
 //! Turns a click into a request to the cluster, and the answer into a sentence.
 
-use bailiwick_cli_client::ClientError;
 use bailiwick_pages::shop::AuditResult;
 use bailiwick_proto::v1;
 
 use super::form::FormFields;
+use super::ranking::{CarriedState, rank_page};
 use super::visit::ShopVisit;
 use super::wording::{name_domain, name_place};
 use super::{ShopEdge, ShopError, audit, regions};
@@ -57,7 +57,7 @@ pub(super) async fn apply_click(
     if !visit.is_customer {
         for kind in ["like", "block", "unblock", "cart", "undo"] {
             if let Some(item) = form.get(kind) {
-                return record_event(visit, kind, item).await;
+                return record_event(visit, kind, item, form.get("receipt")).await;
             }
         }
         if form.get("consent").or(form.get("toggle")).is_some() {
@@ -79,16 +79,8 @@ async fn record_event(
     visit: &ShopVisit<'_>,
     kind: &str,
     item: &str,
+    receipt: Option<&str>,
 ) -> Result<ClickOutcome, ShopError> {
-    // A block goes home, since it must hold in every region.
-    let edge = match kind {
-        "block" | "unblock" => visit.home_edge,
-        _ => visit.find_event_edge(&visit.resolve_default_law(visit.edge)),
-    };
-    if visit.shop.is_cut(edge) {
-        return Ok(ClickOutcome::from_cut(edge));
-    }
-
     let event = v1::Event {
         id: format!("shop-{}", jiff::Timestamp::now().as_nanosecond()),
         item: item.to_owned(),
@@ -96,21 +88,34 @@ async fn record_event(
         of: (kind == "undo").then(|| "cart".to_owned()),
         ..v1::Event::default()
     };
-    let request = v1::RecordEventsRequest { events: vec![event], receipt: None };
-    let answer: v1::RecordEventsResponse =
-        match visit.connect_edge(edge)?.post("/v1/events", &request).await {
-            // Staff have changed the packs, and the event now belongs at home.
-            Err(ClientError::Redirect { .. }) => {
-                visit.connect_edge(visit.home_edge)?.post("/v1/events", &request).await?
-            }
-            answer => answer?,
-        };
+    let request =
+        v1::RecordEventsRequest { events: vec![event], receipt: receipt.map(str::to_owned) };
+    let answer: v1::RecordEventsResponse = match visit.post("/v1/events", &request).await?.answer {
+        Some((_, answer)) => answer,
+        // A block is a privacy choice, so home takes it while the region of the visit is down.
+        None if matches!(kind, "block" | "unblock") && !visit.shop.is_cut(visit.home_edge) => {
+            visit.connect_edge(visit.home_edge)?.post("/v1/events", &request).await?
+        }
+        None => return explain_lost_event(visit).await,
+    };
     let title = visit.fetch_item(item).await.title;
     Ok(ClickOutcome {
         sentence: describe_event(kind, &title, &answer.stored),
         revision: answer.revision,
         audit: None,
         is_whole_notice: matches!(kind, "cart" | "undo"),
+    })
+}
+
+/// Asks the cluster where the event belongs that no edge has taken.
+async fn explain_lost_event(visit: &ShopVisit<'_>) -> Result<ClickOutcome, ShopError> {
+    let ranking = rank_page(visit, CarriedState::default()).await?;
+    Ok(match ranking.answer.and_then(|answer| answer.event_edge) {
+        Some(edge) if visit.shop.is_cut(edge) => ClickOutcome::from_cut(edge),
+        _ => ClickOutcome {
+            is_whole_notice: true,
+            ..ClickOutcome::from_sentence("No region that may store this has answered.".to_owned())
+        },
     })
 }
 

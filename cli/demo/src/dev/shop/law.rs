@@ -19,11 +19,10 @@ pub(super) async fn explain_steps(visit: &ShopVisit<'_>, answer: &EdgeAnswer<'_>
         basis.citations = cite_age_rules(visit, &law);
     }
 
-    // A like is not sent on to the next edge, so the law of the person's own place decides where it goes.
-    let event_edge = visit.find_event_edge(&visit.resolve_default_law(visit.edge));
-    let cut_domain = visit.shop.is_cut(event_edge).then_some(event_edge.domain.as_str());
+    let cut_edge = answer.event_edge.filter(|edge| visit.shop.is_cut(edge));
+    let cut_domain = cut_edge.map(|edge| edge.domain.as_str());
     vec![
-        explain_places(visit, answer, &law),
+        explain_places(answer, &law),
         basis,
         explain_signals(decision),
         explain_ranking(decision, &answer.node, &visit.home_edge.domain),
@@ -44,11 +43,7 @@ fn are_choices_assumed(decision: &v1::Decision) -> bool {
         && has_reason(decision, ReasonCode::PersonalizationOff)
 }
 
-fn explain_places(
-    visit: &ShopVisit<'_>,
-    answer: &EdgeAnswer<'_>,
-    law: &ApplicablePolicy,
-) -> LawStep {
+fn explain_places(answer: &EdgeAnswer<'_>, law: &ApplicablePolicy) -> LawStep {
     let packs: Vec<&str> = answer.decision.packs.iter().map(|pack| pack.pack.as_str()).collect();
     let mut places = Vec::new();
     let mut has_lapsed_pack = false;
@@ -64,16 +59,12 @@ fn explain_places(
         places.push(if places.is_empty() { "The strictest rules" } else { "the strictest rules" });
     }
 
-    let mut detail = if has_lapsed_pack {
+    let detail = if has_lapsed_pack {
         "A silent region may have changed its law, so the strictest rules take its place."
             .to_owned()
     } else {
         join_reasons(&answer.decision, StepTopic::Law)
     };
-    if answer.edge.domain != visit.edge.domain {
-        let place = name_place(&answer.edge.location);
-        detail = format!("The edge that answered takes the request as made in {place}. {detail}");
-    }
     LawStep {
         question: "Whose law applies?",
         answer: places.join(" and "),

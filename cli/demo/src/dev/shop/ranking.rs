@@ -1,13 +1,12 @@
-//! Asks the cluster for the rows of a page. If an edge has no answer, the shop asks the next one, as the SDKs do.
+//! Asks the cluster for the rows of a page.
 
 use bailiwick_cli_client::ClientError;
-use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::policy::{ClosedEnum as _, ReasonCode};
 use bailiwick_proto::v1;
 
 use super::ShopEdge;
 use super::aisle::set_field;
-use super::visit::ShopVisit;
+use super::visit::{EdgeReply, ShopVisit};
 
 /// The answers for a page, and the edges that were asked for them.
 pub(super) struct PageRanking<'a> {
@@ -25,6 +24,8 @@ pub(super) struct EdgeAnswer<'a> {
     pub(super) decision: v1::Decision,
     /// The node that ranked the first row.
     pub(super) node: v1::ServedBy,
+    /// The edge that the first row names for the person's events.
+    pub(super) event_edge: Option<&'a ShopEdge>,
 }
 
 pub(super) struct RankedRow {
@@ -33,7 +34,7 @@ pub(super) struct RankedRow {
 }
 
 /// The values from earlier answers that each request carries.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub(super) struct CarriedState<'a> {
     pub(super) receipt: Option<&'a str>,
     pub(super) revision: Option<&'a str>,
@@ -43,41 +44,38 @@ pub(super) async fn rank_page<'a>(
     visit: &ShopVisit<'a>,
     carried: CarriedState<'_>,
 ) -> Result<PageRanking<'a>, ClientError> {
-    let mut edges: Vec<&ShopEdge> = visit.shop.edges.iter().collect();
-    edges.sort_by_key(|edge| (edge.domain != visit.edge.domain, visit.shop.is_cut(edge)));
-
-    let mut failed_edges = Vec::new();
-    for edge in edges {
-        match ask_edge(visit, edge, carried).await {
-            Ok(answer) => return Ok(PageRanking { failed_edges, answer: Some(answer) }),
-            Err(error) if is_outage(&error) => failed_edges.push(edge),
-            Err(error) => return Err(error),
-        }
-    }
-    Ok(PageRanking { failed_edges, answer: None })
-}
-
-fn is_outage(error: &ClientError) -> bool {
-    matches!(error.kind(), ErrorKind::Unavailable | ErrorKind::Uncertain)
-}
-
-async fn ask_edge<'a>(
-    visit: &ShopVisit<'_>,
-    edge: &'a ShopEdge,
-    carried: CarriedState<'_>,
-) -> Result<EdgeAnswer<'a>, ClientError> {
-    let client = visit.connect_edge(edge)?;
-    let mut rows = Vec::new();
+    let mut ranking = PageRanking { failed_edges: Vec::new(), answer: None };
     for (heading, mut request) in visit.aisle.list_requests() {
         set_field(&mut request, "receipt", carried.receipt);
         set_field(&mut request, "revision", carried.revision);
-        let response = client.post("/v1/recommendations", &request).await?;
-        rows.push(RankedRow { heading, response });
+        let EdgeReply { failed_edges, answer } =
+            visit.post("/v1/recommendations", &request).await?;
+        let Some((edge, response)) = answer else {
+            return Ok(PageRanking { failed_edges, answer: None });
+        };
+
+        let row = RankedRow { heading, response };
+        if let Some(answer) = &mut ranking.answer {
+            answer.rows.push(row);
+        } else {
+            ranking = PageRanking { failed_edges, answer: Some(EdgeAnswer::new(visit, edge, row)) };
+        }
     }
-    let first = rows.first().map(|row| &row.response);
-    let decision = first.and_then(|first| first.decision.clone()).unwrap_or_default();
-    let node = first.and_then(|first| first.served_by.clone()).unwrap_or_default();
-    Ok(EdgeAnswer { edge, rows, decision, node })
+    Ok(ranking)
+}
+
+impl<'a> EdgeAnswer<'a> {
+    fn new(visit: &ShopVisit<'a>, edge: &'a ShopEdge, first_row: RankedRow) -> Self {
+        let v1::RecommendResponse { decision, served_by, event_edge, .. } = &first_row.response;
+        let mut edges = visit.shop.edges.iter();
+        Self {
+            edge,
+            decision: decision.clone().unwrap_or_default(),
+            node: served_by.clone().unwrap_or_default(),
+            event_edge: edges.find(|edge| Some(edge.client.address()) == event_edge.as_deref()),
+            rows: vec![first_row],
+        }
+    }
 }
 
 /// Returns whether a decision has a reason code.

@@ -1,12 +1,15 @@
 //! One person at one place, with the clients that speak for that person.
 
-use bailiwick_cli_client::{ApiClient, ClientError};
-use bailiwick_core::policy::{ApplicablePolicy, PackFile, PackSet, are_events_linked_at_home};
+use bailiwick_cli_client::{ApiClient, ClientError, Visit};
+use bailiwick_core::error_kind::ErrorKind;
+use bailiwick_core::policy::{ApplicablePolicy, PackFile, PackSet};
 use bailiwick_proto::v1;
 use http::{HeaderName, HeaderValue};
 use jiff::Timestamp;
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use super::aisle::{Aisle, ShopPage};
 use super::form::{FormFields, encode_component};
@@ -26,6 +29,20 @@ pub(super) struct ShopVisit<'a> {
     pub(super) home_edge: &'a ShopEdge,
     pub(super) sends_gpc: bool,
     token: String,
+    /// `None` while the edge reaches no node, and so lists no edges.
+    routing: Option<Visit>,
+}
+
+/// The outcome of a request that may have gone to several edges.
+pub(super) struct EdgeReply<'a, A> {
+    /// The edges that had no answer, in the order in which they were asked.
+    pub(super) failed_edges: Vec<&'a ShopEdge>,
+    /// `None` if no edge had an answer.
+    pub(super) answer: Option<(&'a ShopEdge, A)>,
+}
+
+fn is_outage(error: &ClientError) -> bool {
+    matches!(error.kind(), ErrorKind::Unavailable | ErrorKind::Uncertain)
 }
 
 fn read_today() -> Date {
@@ -34,7 +51,7 @@ fn read_today() -> Date {
 
 impl<'a> ShopVisit<'a> {
     /// A clicked button wins over the URL. A newly chosen person starts at home.
-    pub(super) fn new(
+    pub(super) async fn begin(
         shop: &'a Shop,
         query: &FormFields,
         form: &FormFields,
@@ -64,7 +81,19 @@ impl<'a> ShopVisit<'a> {
         };
         let sends_gpc = form.get("gpc").or(kept_query.get("gpc")) == Some("on");
         let token = shop.tokens.mint_user_token(&person.subject, &person.home, person.age_band)?;
-        Ok(Self { shop, content, person, is_customer, aisle, edge, home_edge, sends_gpc, token })
+        let routing = Visit::begin(&edge.client).await.ok();
+        Ok(Self {
+            shop,
+            content,
+            person,
+            is_customer,
+            aisle,
+            edge,
+            home_edge,
+            sends_gpc,
+            token,
+            routing,
+        })
     }
 
     /// Returns the person's client of an edge.
@@ -77,23 +106,38 @@ impl<'a> ShopVisit<'a> {
         }
     }
 
-    /// Returns the edge that takes the person's likes: home, unless the law keeps them where they were made.
-    pub(super) fn find_event_edge(&self, law: &ApplicablePolicy) -> &'a ShopEdge {
-        if are_events_linked_at_home(law) { self.home_edge } else { self.edge }
+    /// Sends a request as the SDKs do: with the visit's location, to the edge where the person is, and to the others
+    /// while that one has no answer.
+    pub(super) async fn post<A: DeserializeOwned>(
+        &self,
+        path: &str,
+        message: &(impl Serialize + Sync),
+    ) -> Result<EdgeReply<'a, A>, ClientError> {
+        let mut edges: Vec<&ShopEdge> = self.shop.edges.iter().collect();
+        edges.sort_by_key(|edge| edge.domain != self.edge.domain);
+        let Some(routing) = &self.routing else {
+            return Ok(EdgeReply { failed_edges: vec![self.edge], answer: None });
+        };
+
+        let mut failed_edges = Vec::new();
+        for edge in edges {
+            match routing.post(&self.connect_edge(edge)?, path, message).await {
+                Ok(answer) => return Ok(EdgeReply { failed_edges, answer: Some((edge, answer)) }),
+                Err(error) if is_outage(&error) => failed_edges.push(edge),
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(EdgeReply { failed_edges, answer: None })
     }
 
-    /// Returns the law of the default packs for the person's requests at an edge.
-    pub(super) fn resolve_default_law(&self, edge: &ShopEdge) -> ApplicablePolicy {
-        self.shop.packs.resolve_policy(&self.person.home, &edge.location, read_today())
-    }
-
-    /// Returns the law behind a decision of an edge.
+    /// Returns the law behind a decision.
     pub(super) async fn fetch_law(
         &self,
         edge: &ShopEdge,
         decision: &v1::Decision,
     ) -> ApplicablePolicy {
-        let default_law = self.resolve_default_law(edge);
+        let default_law =
+            self.shop.packs.resolve_policy(&self.person.home, &self.edge.location, read_today());
         let is_default = |used: &v1::PackRef| {
             default_law
                 .packs
@@ -122,7 +166,7 @@ impl<'a> ShopVisit<'a> {
         }
         Some(PackSet::compile(files).ok()?.resolve_policy(
             &self.person.home,
-            &edge.location,
+            &self.edge.location,
             read_today(),
         ))
     }
@@ -156,9 +200,14 @@ impl<'a> ShopVisit<'a> {
         let subject = quote_for_shell(subject.as_str());
         let dir = quote_for_shell(&self.shop.layout.root().to_string_lossy());
         let gpc = if self.sends_gpc { " -H 'Sec-GPC: 1'" } else { "" };
+        let location = if edge.domain == self.edge.domain {
+            String::new()
+        } else {
+            format!(" -H 'X-Visit-Location: {}'", self.edge.location)
+        };
         format!(
             "TOKEN=$(bailiwick dev token \\\n  --dir={dir} --sub={subject} \\\n  --home={home} --age={age_band})\n\
-             curl {}/v1/recommendations \\\n  -H \"Authorization: Bearer $TOKEN\" \\\n  -d {}{gpc}",
+             curl {}/v1/recommendations \\\n  -H \"Authorization: Bearer $TOKEN\" \\\n  -d {}{gpc}{location}",
             edge.client.address(),
             quote_for_shell(&request.to_string())
         )
