@@ -67,7 +67,7 @@ def fail(status, kind, **fields):
 
 
 def redirect(host):
-    return httpx.Response(307, headers={"Location": f"http://{host}/v1/events"})
+    return httpx.Response(307, headers={"Location": f"http://{host}/v1/events?_=redirected.US"})
 
 
 def make_views(count=1):
@@ -151,12 +151,20 @@ def test_an_edge_that_failed_is_asked_last(sleeps):
     assert (cluster.hosts, sleeps) == (["us", "eu", "eu"], [])
 
 
-def test_lists_go_to_the_nearest_edge_and_events_go_home():
-    cluster = FakeCluster(SLATE | {"home_edge": "http://in"}, STORED)
+def test_lists_go_to_the_nearest_edge_and_writes_where_the_list_says():
+    edges = {"home_edge": "http://in", "event_edge": "http://eu"}
+    cluster = FakeCluster(SLATE | edges, STORED, CONSENT)
     user = cluster.connect().for_token("token")
     user.recommend()
     user.record_events(make_views())
-    assert cluster.hosts == ["us", "in"]
+    user.put_consent("granted")
+    assert cluster.hosts == ["us", "eu", "in"]
+
+
+def test_the_first_events_go_to_the_nearest_edge_and_not_home():
+    cluster = FakeCluster(STORED)
+    cluster.connect().for_token(Token("token", "", "http://in")).record_events(make_views())
+    assert cluster.hosts == ["us"]
 
 
 def test_a_redirect_keeps_the_token_and_is_remembered():

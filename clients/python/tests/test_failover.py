@@ -21,13 +21,16 @@ class RouterHandler(BaseHTTPRequestHandler):
         if cluster.faults.get(name) == "silent":
             cluster.ended.wait()
         elif self.path == "/v1/edges":
-            self.answer(200, {"edges": cluster.list_edges(name)})
+            location = {"location": name, "visit_location": f"{name}.signed"}
+            known = {"is_location_known": cluster.has_geoip}
+            self.answer(200, {"edges": cluster.list_edges(name)} | location | known)
         elif "Authorization" not in self.headers:
             self.answer(401, {"home_edge": cluster.urls[name]})
         elif cluster.faults.get(name) == "isolated":
             self.answer(503, {"error": {"kind": "unavailable", "message": "no node"}})
         else:
             cluster.served.append(name)
+            cluster.locations.append(self.headers["X-Visit-Location"])
             if self.path == "/v1/recommendations":
                 self.answer(200, SLATE)
             else:
@@ -55,6 +58,7 @@ class MockCluster:
         self.urls, self.servers, self.faults, self.served = {}, {}, {}, []
         self.ended = threading.Event()
         self.skipped_s = 0
+        self.locations, self.has_geoip = [], False
         for name in self.listed:
             self.start(name)
 
@@ -178,3 +182,28 @@ def test_a_router_that_is_newer_than_the_list_is_found(cluster, home):
     cluster.listed, cluster.home = ["eu-2", "us-1"], "eu-2"
     user.put_consent("granted")
     assert cluster.served[-1] == "eu-2"
+
+
+def test_a_visit_keeps_the_location_of_its_first_router(cluster):
+    user = cluster.connect("eu-1", "us-1")
+    user.recommend()
+    for name in ("eu-1", "eu-2"):
+        cluster.fail(name)
+        cluster.skipped_s += 301
+        user.recommend()
+    assert cluster.served == ["eu-1", "eu-2", "us-1"]
+    assert cluster.locations == ["eu-1.signed"] * 3
+
+
+@pytest.mark.parametrize(("has_geoip", "expected"), [(False, "eu"), (True, "us-1.signed")])
+def test_a_fallback_locates_a_visit_only_by_its_address(cluster, has_geoip, expected):
+    cluster.has_geoip = has_geoip
+    cluster.fail("eu-1")
+    cluster.fail("eu-2")
+    cluster.connect("eu-1", "us-1").recommend()
+    assert cluster.locations == [expected]
+
+
+def test_a_key_states_no_visit(cluster):
+    cluster.connect("eu-1", key=KEY).recommend()
+    assert cluster.locations == [None]

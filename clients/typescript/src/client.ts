@@ -57,7 +57,8 @@ export class Bailiwick extends EventTarget {
     this.#store = new DeviceStore(JSON.stringify([edges[0], this.isGuest ? null : user?.id]), storage);
     this.#outbox = new Outbox(
       this.#store,
-      (events) => this.#deliver(events),
+      () => this.#transport.edges.place,
+      (events, place) => this.#deliver(events, place),
       (error) => this.#report(error),
     );
     this.#documents = new PublicDocuments(this.#store, options.fetch);
@@ -75,8 +76,10 @@ export class Bailiwick extends EventTarget {
 
   /** A client of the same edges without the user, for the time in which they get no list. It stores nothing. */
   get guest(): Bailiwick {
-    const withoutUser = { token: undefined, user: undefined, storageConsent: undefined };
-    return this.isGuest ? this : (this.#guest ??= new Bailiwick({ ...this.#options, ...withoutUser }));
+    if (this.isGuest) return this;
+    this.#guest ??= new Bailiwick({ ...this.#options, token: undefined, user: undefined, storageConsent: undefined });
+    this.#guest.#transport.edges.location ??= this.#transport.edges.location;
+    return this.#guest;
   }
 
   /** Returns a list. If no edge answers in time, the last list of the same request stands in until its `expires_at`. */
@@ -189,7 +192,7 @@ export class Bailiwick extends EventTarget {
 
   /** Returns public JSON for a row: from the user's home, from the nearest edge, or as the device has kept it. */
   async loadDocument(path: string, source: "home" | "nearest" | "device"): Promise<unknown> {
-    const edge = source === "device" ? undefined : await this.#transport.edges.find(source === "home");
+    const edge = source === "device" ? undefined : await this.#transport.edges.find(source);
     return this.#documents.load(edge, path);
   }
 
@@ -219,7 +222,8 @@ export class Bailiwick extends EventTarget {
       this.#revision = undefined;
       return this.#fetchList(request);
     }
-    await this.#transport.edges.adoptHome(list.home_edge);
+    await this.#transport.edges.adopt("home", list.home_edge);
+    await this.#transport.edges.adopt("events", list.event_edge);
     if (epoch !== this.#epoch) return list;
     // The user may have chosen on another device.
     const codes = OPT_OUT_CODES.filter((code) => list.decision?.reason_codes.includes(code));
@@ -232,10 +236,11 @@ export class Bailiwick extends EventTarget {
     return list;
   }
 
-  async #deliver(events: WaitingEvent[]): Promise<void> {
+  async #deliver(events: WaitingEvent[], place?: string): Promise<void> {
     const body = { events, receipt: this.#store.read("receipt") };
     try {
-      const answer = await this.#transport.call<Schemas["RecordEventsResponse"]>("POST", "/v1/events", body, true);
+      const options = { keepalive: true, place };
+      const answer = await this.#transport.call<Schemas["RecordEventsResponse"]>("POST", "/v1/events", body, options);
       this.#noteWrite(answer);
       for (const [at, event] of events.entries()) {
         const fault = answer.errors.find(({ field }) => field.startsWith(`events[${at}]`));
@@ -244,9 +249,16 @@ export class Bailiwick extends EventTarget {
         else if (isBlock(event) && !answer.stored.startsWith("buffer")) this.#blocks.remove(event.item);
       }
     } catch (error) {
+      if (isTransient(error) && this.#transport.edges.isAbroad) await this.#sendBlocksHome(events);
       if (!hasKind(error, "invalid", "refused")) throw error;
       this.#report(error);
     }
+  }
+
+  /** A block is a privacy choice, so it must not wait for the domain of a trip. A dislike's rating does. */
+  async #sendBlocksHome(waiting: WaitingEvent[]): Promise<void> {
+    const events = waiting.filter(isBlock).map(({ id, at, item }) => ({ id, at, item, kind: "block" }));
+    if (events.length) await this.#transport.call("POST", "/v1/events", { events }, { destination: "home" });
   }
 
   #report(error: Error): void {

@@ -12,11 +12,15 @@ const DELAY_MS_MAX = 60_000;
 const PREFIX = "event:";
 
 export type WaitingEvent = NewEvent & { id: string; at: string };
+/** An event keeps the place where it was made, because the user may travel on before it is delivered. */
+type StoredEvent = WaitingEvent & { place?: string };
+type Delivery = (events: WaitingEvent[], place?: string) => Promise<void>;
 
 /** The events that the cluster has not confirmed. Their ids never change, so a second delivery does not count. */
 export class Outbox {
   readonly #store: DeviceStore;
-  readonly #deliver: (events: WaitingEvent[]) => Promise<void>;
+  readonly #findPlace: () => string | undefined;
+  readonly #deliver: Delivery;
   readonly #report: (error: Error) => void;
   /** The deliveries under way, by the ids of their events. */
   readonly #deliveries = new Map<string, Promise<void>>();
@@ -25,8 +29,14 @@ export class Outbox {
   #lastMs = 0;
 
   /** `deliver` rejects if the events shall be sent again. */
-  constructor(store: DeviceStore, deliver: (events: WaitingEvent[]) => Promise<void>, report: (error: Error) => void) {
+  constructor(
+    store: DeviceStore,
+    findPlace: () => string | undefined,
+    deliver: Delivery,
+    report: (error: Error) => void,
+  ) {
     this.#store = store;
+    this.#findPlace = findPlace;
     this.#deliver = deliver;
     this.#report = report;
   }
@@ -36,7 +46,7 @@ export class Outbox {
     this.#lastMs = Math.max(Date.now(), this.#lastMs + 1);
     for (const event of events) {
       const { id = createId(), at } = event;
-      this.#store.write(PREFIX + id, { ...event, id, at: at ?? new Date(this.#lastMs).toISOString() });
+      this.#write({ ...event, id, at: at ?? new Date(this.#lastMs).toISOString() });
     }
     // A full outbox loses impressions first, and among them the oldest.
     const rank = ({ kind }: WaitingEvent) => Number(kind !== "impression");
@@ -70,6 +80,8 @@ export class Outbox {
       this.#failures = 0;
     } catch (error) {
       this.#failures++;
+      // The first events of a page come before its place is known.
+      for (const event of this.#listEvents()) if (!event.place) this.#write(event);
       this.schedule();
       // Most flushes have no caller, and the page may close before one succeeds.
       if (this.#failures === 1) this.#report(error as Error);
@@ -77,20 +89,27 @@ export class Outbox {
     }
   }
 
-  #takeBatch(): WaitingEvent[] {
+  #write(event: WaitingEvent): void {
+    this.#store.write(PREFIX + event.id, { ...event, place: this.#findPlace() });
+  }
+
+  /** Returns the oldest events of one place. */
+  #takeBatch(): StoredEvent[] {
     const unsent = this.#listEvents().filter(({ id }) => !this.#deliveries.has(id));
-    const batch: WaitingEvent[] = [];
+    const batch: StoredEvent[] = [];
+    const placeOf = (event?: StoredEvent) => event?.place ?? this.#findPlace();
     let bytes = 0;
     for (const event of unsent.slice(0, BATCH_LENGTH_MAX)) {
       bytes += new TextEncoder().encode(JSON.stringify(event)).length;
-      if (batch.length && bytes > BATCH_BYTES_MAX) break;
+      if (batch.length && (bytes > BATCH_BYTES_MAX || placeOf(event) !== placeOf(batch[0]))) break;
       batch.push(event);
     }
     return batch;
   }
 
-  async #send(batch: WaitingEvent[]): Promise<void> {
-    const delivery = this.#deliver(batch);
+  async #send(batch: StoredEvent[]): Promise<void> {
+    const events = batch.map((event) => ({ ...event, place: undefined }));
+    const delivery = this.#deliver(events, batch[0]?.place);
     for (const { id } of batch) this.#deliveries.set(id, delivery);
     try {
       await delivery;
@@ -101,8 +120,8 @@ export class Outbox {
   }
 
   /** Returns the events, oldest first. One that is damaged could never be removed, so it is left out. */
-  #listEvents(): WaitingEvent[] {
-    const entries = this.#store.list<WaitingEvent>(PREFIX).filter(([key, { id }]) => key === PREFIX + id);
+  #listEvents(): StoredEvent[] {
+    const entries = this.#store.list<StoredEvent>(PREFIX).filter(([key, { id }]) => key === PREFIX + id);
     return entries.map(([, event]) => event).sort((a, b) => Date.parse(a.at) - Date.parse(b.at));
   }
 

@@ -1,5 +1,5 @@
 import { buildKeyHeaders, TokenCache } from "./credentials.js";
-import { EdgeDirectory, findKeyDirectory } from "./edges.js";
+import { type Destination, EdgeDirectory, findKeyDirectory } from "./edges.js";
 import { BailiwickError, hasKind, isTransient } from "./error.js";
 import type { ClientOptions } from "./types.js";
 
@@ -13,9 +13,20 @@ const QUICK_TIMEOUT_MS = 4000;
 /** A router works on a request for at most 60 seconds. */
 const SLOW_TIMEOUT_MS = 65_000;
 
-const HOME_ROUTES = /^\/v1\/(events|feedback|me|erasures)\b/;
+const EVENT_ROUTES = /^\/v1\/(events|feedback)\b/;
+const HOME_ROUTES = /^\/v1\/(me|erasures)\b/;
 const QUICK_ROUTES = /^\/v1\/(recommendations|events|tokens|me\/consent)(\?|$)/;
 const REPEATABLE_POSTS = /^\/v1\/(recommendations|events|feedback|tokens|me\/(merge|move))\b/;
+
+interface CallOptions {
+  keepalive?: boolean;
+  /** By default, it follows from the path. */
+  destination?: Destination;
+  /** The place where the request's events were made. By default, that of this visit. */
+  place?: string;
+}
+
+type RoutedInit = RequestInit & CallOptions & { destination: Destination };
 
 interface Answer {
   response: Response;
@@ -42,9 +53,10 @@ export class Transport {
   }
 
   /** Returns the JSON of a successful answer. Unlike `forward`, it starts at once, as a closing page needs it to. */
-  async call<T>(method: string, path: string, body?: object, keepalive = false): Promise<T> {
+  async call<T>(method: string, path: string, body?: object, options?: CallOptions): Promise<T> {
     const headers = { "Content-Type": "application/json" };
-    const answer = await this.#send(path, { method, headers, body: JSON.stringify(body), keepalive });
+    const init = { method, headers, body: JSON.stringify(body), destination: findDestination(path), ...options };
+    const answer = await this.#send(path, init);
     if (answer.response.ok && answer.body) return answer.body as T;
     throw BailiwickError.fromResponse(answer.response.status, answer.body);
   }
@@ -55,10 +67,11 @@ export class Transport {
     const { pathname, search } = new URL(request.url);
     const bytes = await request.arrayBuffer();
     const body = bytes.byteLength ? bytes : undefined;
-    return (await this.#send(pathname + search, { method, headers, signal, body })).response;
+    const destination = findDestination(pathname);
+    return (await this.#send(pathname + search, { method, headers, signal, body, destination })).response;
   }
 
-  async #send(path: string, init: RequestInit): Promise<Answer> {
+  async #send(path: string, init: RoutedInit): Promise<Answer> {
     for (let tries = 1; ; tries++) {
       let answer, error;
       try {
@@ -71,7 +84,7 @@ export class Transport {
       }
       const isSafe = isRepeatable(init.method, path) || !hasKind(error, "uncertain");
       const waitMs = isTransient(error) && isSafe ? chooseWaitMs(error, tries) : Infinity;
-      const edges = this.edges.rank(HOME_ROUTES.test(path));
+      const edges = this.edges.rank(init.destination);
       if (tries >= Math.max(TRIES, edges.length) || waitMs > WAIT_MS_MAX) {
         if (answer) return answer;
         throw error;
@@ -83,20 +96,22 @@ export class Transport {
   }
 
   /** Makes one try. It renews a refused token, and follows a redirect with the token, each at most once. */
-  async #sendAsUser(path: string, init: RequestInit, canRenew = true, canFollow = true): Promise<Answer> {
+  async #sendAsUser(path: string, init: RoutedInit, canRenew = true, canFollow = true): Promise<Answer> {
     const token = await this.tokens?.get();
-    if (canFollow) await this.edges.adoptHome(token?.homeEdge);
-    const edge = await this.edges.find(HOME_ROUTES.test(path));
+    if (canFollow) await this.edges.adopt("home", token?.homeEdge);
+    const edge = await this.edges.find(init.destination);
     const headers = new Headers(init.headers);
     for (const [name, value] of this.#keyHeaders ?? []) headers.set(name, value);
+    const location = this.edges.stateLocation(init.place);
+    if (location && !this.#keyHeaders && init.destination !== "home") headers.set("X-Visit-Location", location);
     if (this.#hasGpc) headers.set("Sec-GPC", "1");
     if (token) headers.set("Authorization", `Bearer ${token.jwt}`);
     const answer = await this.#exchange(edge, path, { ...init, headers });
     if (!token) return answer;
 
-    // The redirect has dropped the token. Even with the status 200, the request has not reached the user's data.
+    // The redirect has dropped the token. A router before release 0.8 may then answer 200, without storing anything.
     if (answer.response.redirected && answer.body?.home_edge) {
-      const isEdge = await this.edges.adoptRedirect(answer.body.home_edge);
+      const isEdge = await this.edges.adoptRedirect(init.destination, answer.body.home_edge);
       if (isEdge && canFollow) return this.#sendAsUser(path, init, canRenew, false);
       throw new BailiwickError({ kind: "unavailable", message: `can't follow a redirect to ${answer.body.home_edge}` });
     }
@@ -106,7 +121,7 @@ export class Transport {
   }
 
   /** Reads the whole body, so that a connection that breaks midway counts as a failed try. */
-  async #exchange(edge: string, path: string, init: RequestInit): Promise<Answer> {
+  async #exchange(edge: string, path: string, init: RoutedInit): Promise<Answer> {
     const timeout = AbortSignal.timeout(QUICK_ROUTES.test(path) ? QUICK_TIMEOUT_MS : SLOW_TIMEOUT_MS);
     const signal = init.signal ? joinSignals(init.signal, timeout) : timeout;
     // A key works in no other domain, and the headers that name its user must not go there.
@@ -114,7 +129,7 @@ export class Transport {
     try {
       const response = await this.#fetch(edge + path, { ...init, signal, redirect });
       const text = await response.clone().text();
-      if (response.status >= 500 || response.status === 429) this.edges.penalize(edge, HOME_ROUTES.test(path));
+      if (response.status >= 500 || response.status === 429) this.edges.penalize(edge, init.destination !== "nearest");
       const isJson = response.headers.get("Content-Type")?.startsWith("application/json");
       return { response, body: isJson ? (JSON.parse(text) as Answer["body"]) : undefined };
     } catch (cause) {
@@ -124,6 +139,11 @@ export class Transport {
       throw new BailiwickError({ kind: "uncertain", message: `no answer from ${edge}` }, { cause });
     }
   }
+}
+
+function findDestination(path: string): Destination {
+  if (EVENT_ROUTES.test(path)) return "events";
+  return HOME_ROUTES.test(path) ? "home" : "nearest";
 }
 
 /** `AbortSignal.any` came only with Safari 17.4. */

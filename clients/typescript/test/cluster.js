@@ -38,6 +38,8 @@ export class FakeCluster {
   /** Answers for the next calls. An error is thrown, and a promise delays the answer. */
   script = [];
   down = new Set();
+  location = "US-NY";
+  eventEdge = EU;
   codes = ["BASIS_CONSENT"];
   storage = new FakeStorage();
   errors = [];
@@ -71,13 +73,17 @@ export class FakeCluster {
   fetch = async (url, init) => {
     const { origin: edge, pathname: path } = new URL(url);
     if (this.down.has(edge)) throw new TypeError("fetch failed");
-    if (path === "/v1/edges") return Response.json({ edges: EDGES });
+    if (path === "/v1/edges") return Response.json(this.#listEdges());
     const body = init.body && (await new Response(init.body).json());
     this.calls.push({ ...init, edge, path, body, ms: Date.now() });
     const scripted = await this.script.shift();
     if (scripted instanceof Error) throw scripted;
     return scripted ?? Response.json(this.#answer(path, body));
   };
+
+  #listEdges() {
+    return { edges: EDGES, location: this.location, visit_location: `${this.location}.signed` };
+  }
 
   #answer(path, body) {
     if (path === "/v1/events/batch") return { answers: body.requests.map(({ user }) => ({ revision: `of ${user}` })) };
@@ -87,6 +93,7 @@ export class FakeCluster {
       items: [{ item: "tent" }, { item: "stove" }],
       decision: { reason_codes: this.codes },
       home_edge: EU,
+      event_edge: this.eventEdge,
       receipt: "of list",
       expires_at: new Date(Date.now() + DAY_MS).toISOString(),
     };

@@ -18,6 +18,8 @@ class MockCluster {
   home = "eu-1";
   urls = {};
   served = [];
+  locations = [];
+  hasGeoIp = false;
   skippedMs = 0;
   #servers = {};
   #faults = {};
@@ -57,11 +59,13 @@ class MockCluster {
     const send = (status, body) =>
       response.writeHead(status, { "Content-Type": "application/json", Location }).end(JSON.stringify(body));
     if (this.#faults[name] === "silent") return;
-    if (url === "/v1/edges") return send(200, { edges: this.#listEdges(name) });
+    const location = { location: name, visit_location: `${name}.signed`, is_location_known: this.hasGeoIp };
+    if (url === "/v1/edges") return send(200, { edges: this.#listEdges(name), ...location });
     if (!headers.authorization) return send(401, { home_edge: this.urls[name] });
     if (this.#faults[name] === "isolated") return send(503, { error: { kind: "unavailable", message: "no node" } });
     if (typeof this.#faults[name] === "number") return response.writeHead(this.#faults[name]).end("<h1>The proxy failed</h1>");
     this.served.push(name);
+    this.locations.push(headers["x-visit-location"]);
     send(url === "/v1/recommendations" || name.startsWith("eu") ? 200 : 307, { items: [], errors: [] });
   }
 
@@ -151,3 +155,42 @@ for (const home of [undefined, "eu-1"]) {
     assert.equal(cluster.served.at(-1), "eu-2");
   });
 }
+
+test("a visit keeps the location of its first router", async (t) => {
+  const cluster = await MockCluster.create(t);
+  const client = cluster.connect(["eu-1", "us-1"]);
+  await client.recommend();
+  for (const name of ["eu-1", "eu-2"]) {
+    cluster.fail(name);
+    cluster.skippedMs += 601_000;
+    await client.recommend();
+  }
+  assert.deepEqual(cluster.served, ["eu-1", "eu-2", "us-1"]);
+  assert.deepEqual(cluster.locations, Array(3).fill("eu-1.signed"));
+});
+
+for (const [hasGeoIp, expected] of [[false, "eu"], [true, "us-1.signed"]]) {
+  test(`a fallback ${hasGeoIp ? "with GeoIP locates" : "without GeoIP does not locate"} a visit`, async (t) => {
+    const cluster = await MockCluster.create(t);
+    cluster.hasGeoIp = hasGeoIp;
+    cluster.fail("eu-1");
+    cluster.fail("eu-2");
+    await cluster.connect(["eu-1", "us-1"]).recommend();
+    assert.deepEqual(cluster.locations, [expected]);
+  });
+}
+
+test("a shared name that leads to another region during an outage does not move the visit", async (t) => {
+  const cluster = await MockCluster.create(t);
+  let nearest = "eu-1";
+  const resolve = (url, init) => fetch(url.replace("http://shared.test", cluster.urls[nearest]), init);
+  const client = new Bailiwick({ edges: ["http://shared.test"], token: async () => createToken("anna"), fetch: resolve });
+  await client.recommend();
+  nearest = "us-1";
+  for (const down of [["eu-1", "eu-2"], []]) {
+    cluster.down = down;
+    cluster.skippedMs += 601_000;
+    await client.recommend();
+  }
+  assert.deepEqual(cluster.locations, ["eu-1.signed", "eu-1.signed", "us-1.signed"]);
+});

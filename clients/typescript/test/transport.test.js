@@ -5,6 +5,7 @@ import { createToken, EU, fail, FakeCluster, redirect, US } from "./cluster.js";
 
 const VIEW = { item: "tent", kind: "view" };
 const listEdges = (cluster) => cluster.calls.map(({ edge }) => edge);
+const listLocations = (cluster) => cluster.calls.map(({ headers }) => headers.get("X-Visit-Location"));
 
 test("lists go to the nearest edge, and the user's data goes home", async (t) => {
   const cluster = new FakeCluster(t);
@@ -28,6 +29,58 @@ test("lists fail over and come back, but events wait for home", async (t) => {
   t.mock.timers.tick(30_000);
   await client.recommend();
   assert.deepEqual(listEdges(cluster), [EU, US]);
+});
+
+test("events go where the cluster has said, and never home by default", async (t) => {
+  const cluster = new FakeCluster(t);
+  cluster.eventEdge = US;
+  const client = cluster.connect({ token: async () => ({ token: createToken("anna"), home_edge: EU }) });
+  for (let round = 0; round < 2; round++) {
+    client.track(VIEW);
+    await client.flush();
+    await client.recommend();
+  }
+  await client.setConsent({ consent: "granted" });
+  assert.deepEqual(listEdges(cluster), [US, US, US, US, EU]);
+  assert.deepEqual(listLocations(cluster), [...Array(4).fill("US-NY.signed"), null]);
+});
+
+test("an event that waits keeps its place when the user travels on", async (t) => {
+  const cluster = new FakeCluster(t);
+  const client = cluster.connect({ storageConsent: true });
+  cluster.script = Array.from({ length: 4 }, () => fail(503, "unavailable"));
+  client.track(VIEW);
+  await assert.rejects(cluster.settle(client.flush()));
+
+  Object.assign(cluster, { location: "IN", calls: [] });
+  const later = cluster.connect({ storageConsent: true });
+  await later.recommend();
+  later.track(VIEW);
+  await later.flush();
+  assert.deepEqual(listLocations(cluster), ["IN.signed", "US-NY", "IN.signed"]);
+  assert.deepEqual(Object.keys(cluster.calls[1].body.events[0]).sort(), ["at", "id", "item", "kind"]);
+});
+
+test("after a long pause, a request waits for the new location", async (t) => {
+  const cluster = new FakeCluster(t);
+  const client = cluster.connect();
+  await client.recommend();
+  cluster.location = "IN";
+  t.mock.timers.tick(3_600_000);
+  await client.recommend();
+  assert.deepEqual(listLocations(cluster), ["US-NY.signed", "IN.signed"]);
+});
+
+test("while the domain of a trip is down, home gets the block and not the rating", async (t) => {
+  const cluster = new FakeCluster(t);
+  cluster.eventEdge = US;
+  const client = cluster.connect();
+  await client.recommend();
+  cluster.down.add(US);
+  client.track(VIEW, { item: "stove", kind: "dislike" });
+  await assert.rejects(cluster.settle(client.flush()));
+  const sent = cluster.listCalls("/v1/events").map(({ edge, body }) => [edge, body.events.map(({ kind }) => kind)]);
+  assert.deepEqual(sent, [[EU, ["block"]]]);
 });
 
 for (const status of [200, 401]) {

@@ -3,6 +3,7 @@
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
+from typing import Any
 
 import httpx
 
@@ -33,6 +34,8 @@ class EdgePool:
         self._urls = [url.rstrip("/") for url in urls]
         self._domains: dict[str, str] = {}
         self._refresh_at = 0.0
+        # The place of this process's visit, and then its signature, if it has one.
+        self._location: str | None = None
         self._public_urls: dict[str, str] = {}
         self._avoid_until: dict[str, float] = {}
         # A write also fails during an election. That must not send lists abroad.
@@ -77,13 +80,13 @@ class EdgePool:
         urls = sorted([*domains, *self._urls], key=lambda url: ranking.index(domains.get(url, own)))
         return sort_by_penalty(urls, self._leave_until)
 
-    def list_for_home(self, home: str) -> list[str]:
-        """Returns the addresses of the domain of `home`, then the URLs of an unknown domain."""
+    def list_for_domain(self, edge: str) -> list[str]:
+        """Returns the addresses of the domain of `edge`, then the URLs of an unknown domain."""
         domains = self._fetch_domains()
-        if not self.is_known(home):
+        if not self.is_known(edge):
             return self.list_nearest()
         unlisted = [url for url in self._urls if url not in domains]
-        return sort_by_penalty([*self._list_domain_of(home), *unlisted], self._avoid_until)
+        return sort_by_penalty([*self._list_domain_of(edge), *unlisted], self._avoid_until)
 
     def list_for_key(self, key: str) -> Iterator[str]:
         """Yields the routers of the key's domain, the configured ones first."""
@@ -95,6 +98,14 @@ class EdgePool:
                 # A domain need not name its edge. Then any URL may be its own that is no other's.
                 if edge in own or not (own or edge in domains):
                     yield url
+
+    def state_location(self) -> str | None:
+        """Returns the location of the visit, for other routers.
+
+        If only a fallback has answered, the domain of the first router stands for it.
+        """
+        domains = self._fetch_domains()
+        return self._location or domains.get(self._urls[0])
 
     def is_known(self, url: str) -> bool:
         return url in self._urls or url in self._fetch_domains()
@@ -141,7 +152,8 @@ class EdgePool:
         if response.is_server_error or response.status_code == 429:
             raise response_to_error(response)
         try:
-            edges = response.json()["edges"]
+            answer = response.json()
+            edges = answer["edges"]
             domains = {edge["url"].rstrip("/"): edge["domain"] for edge in edges}
         except (ValueError, LookupError, TypeError):
             raise BailiwickError(f"{url} is no router of Bailiwick") from None
@@ -154,9 +166,28 @@ class EdgePool:
         if domains != self._domains:
             self._public_urls = {}
         self._domains = domains
+        if self._can_locate(url, answer):
+            self._location = answer.get("visit_location") or answer.get("location")
         now = time.monotonic()
         has_failure = max(self._avoid_until.copy().values(), default=0) > now
         self._refresh_at = now + (RECHECK_S if has_failure else LIST_LIFE_S)
+
+    def _can_locate(self, url: str, answer: Mapping[str, Any]) -> bool:
+        """Returns whether a router's answer gives the location of the visit.
+
+        Without GeoIP a router names the place where it runs. So one that only stands in for the
+        first must not count.
+        """
+        first_domain = self._domains.get(self._urls[0])
+        if answer.get("is_location_known"):
+            return True
+        if not self._location:
+            return first_domain in (None, self._domains.get(url))
+        if answer.get("location") == self._location.partition(".")[0]:
+            return True
+        # An unlisted URL may be a shared name, which leads to another region while an edge is down.
+        has_outage = any(edge.get("is_down") for edge in answer["edges"])
+        return url == self._urls[0] and (first_domain is not None or not has_outage)
 
     def _fetch_public_url(self, url: str) -> str:
         """Returns the edge that a private address, such as localhost, belongs to."""

@@ -1,4 +1,4 @@
-"""Failover, retries and the way home. They lie below the generated code, so all routes get them."""
+"""Failover, retries and redirects. They lie below the generated code, so all routes get them."""
 
 import asyncio
 import random
@@ -28,7 +28,8 @@ from .generated.models import ErrorBody
 T = TypeVar("T")
 
 KEY_PREFIX = "bwk_"
-HOME_PATHS = ("/v1/events", "/v1/feedback", "/v1/me", "/v1/erasures")
+EVENT_PATHS = ("/v1/events", "/v1/feedback")
+HOME_PATHS = ("/v1/me", "/v1/erasures")
 LIST_PATH = "/v1/recommendations"
 QUICK_PATHS = (LIST_PATH, "/v1/events", "/v1/tokens", "/v1/me/consent")
 REPEATABLE_POSTS = re.compile(r"/v1/(recommendations|events|feedback|tokens|me/(merge|move))\b")
@@ -82,6 +83,8 @@ class EdgeTransport(httpx.BaseTransport, httpx.AsyncBaseTransport):
     secret: str = field(repr=False)
     headers: Mapping[str, str] = field(default_factory=dict, repr=False)
     home_edge: str | None = None
+    # A traveler's events may have to stay where they are made, so they have an edge of their own.
+    event_edge: str | None = None
 
     def to_generated_client(self) -> AuthenticatedClient:
         # The generated client shows its token in `repr`, so it gets none.
@@ -128,7 +131,7 @@ class EdgeTransport(httpx.BaseTransport, httpx.AsyncBaseTransport):
         """Asks each edge once. Adds at least one failure, unless it returns an answer."""
         known = len(failures)
         try:
-            for url in self._choose_edges(is_redirected or request.url.path.startswith(HOME_PATHS)):
+            for url in self._choose_edges(request.url.path):
                 try:
                     response = self._ask_edge(url, request)
                 except TRANSIENT_ERRORS as error:
@@ -139,35 +142,46 @@ class EdgeTransport(httpx.BaseTransport, httpx.AsyncBaseTransport):
                     continue
                 if response.is_success:
                     return response
-                location = response.headers.get("Location", "")
-                self._adopt_home(url, location.removesuffix(request.url.raw_path.decode()))
+                target = self._adopt_redirect(url, request, response)
                 if not is_redirected:
                     return self._ask_edges(request, failures, is_redirected=True)
-                failures.append(UnavailableError(f"{url} redirects to {self.home_edge}"))
+                failures.append(UnavailableError(f"{url} redirects to {target}"))
         except (OverloadedError, UnavailableError) as error:
             failures.append(error)
         if len(failures) == known:
             failures.append(UnavailableError("no router of the key's domain was found"))
         return None
 
-    def _choose_edges(self, is_for_home: bool) -> Iterable[str]:
+    def _choose_edges(self, path: str) -> Iterable[str]:
         if self.secret.startswith(KEY_PREFIX):
             return self.pool.list_for_key(self.secret)
-        if is_for_home and self.home_edge:
-            return self.pool.list_for_home(self.home_edge.rstrip("/"))
+        if path.startswith(HOME_PATHS) and self.home_edge:
+            return self.pool.list_for_domain(self.home_edge.rstrip("/"))
+        if path.startswith(EVENT_PATHS) and self.event_edge:
+            return self.pool.list_for_domain(self.event_edge.rstrip("/"))
         return self.pool.list_nearest()
 
     def _ask_edge(self, url: str, request: httpx.Request) -> httpx.Response:
         """Returns a success, or a redirect of a token. A key follows none."""
+        if not self.secret.startswith(KEY_PREFIX) and (location := self.pool.state_location()):
+            request.headers.setdefault("X-Visit-Location", location)
         response = self.pool.send(url, request)
         is_redirect = response.status_code == httpx.codes.TEMPORARY_REDIRECT
         if response.is_success or (is_redirect and not self.secret.startswith(KEY_PREFIX)):
             return response
         raise response_to_error(response)
 
-    def _adopt_home(self, url: str, home: str) -> None:
-        if not self.pool.is_known(home):
+    def _adopt_redirect(self, url: str, request: httpx.Request, response: httpx.Response) -> str:
+        """Remembers the edge that a redirect leads to, and returns it."""
+        location: str = response.headers.get("Location", "")
+        path = request.url.raw_path.decode().partition("?")[0]
+        target = location.partition("?")[0].removesuffix(path)
+        if not self.pool.is_known(target):
             self.pool.refresh()
-        if not self.pool.is_known(home):
-            raise BailiwickError(f"{url} redirects to {home}, which is no edge of the cluster")
-        self.home_edge = home
+        if not self.pool.is_known(target):
+            raise BailiwickError(f"{url} redirects to {target}, which is no edge of the cluster")
+        if path.startswith(EVENT_PATHS):
+            self.event_edge = target
+        else:
+            self.home_edge = target
+        return target

@@ -80,6 +80,7 @@ class User:
 
         answer = self._read(ask)
         self._transport.home_edge = answer.home_edge or self._transport.home_edge
+        self._transport.event_edge = answer.event_edge or self._transport.event_edge
         return answer
 
     def record_events(self, events: Iterable[Event | dict[str, Any]]) -> RecordEventsResponse:
