@@ -29,7 +29,7 @@ impl CallVersion {
     /// The release for a move names another id, events come in a batch, a row has `infer_language`, a goal or `ask`,
     /// an item has former ids, and an imported line has switches.
     pub const NINTH: Self = Self(9);
-    /// A caller has other locations.
+    /// A caller has other locations, an item can be hidden, and an import keeps new attributes private.
     pub const TENTH: Self = Self(10);
     /// The newest version that this release knows.
     pub const NEWEST: Self = Self::TENTH;

@@ -176,10 +176,31 @@ impl CheckedRequest for v1::PatchItemRequest {
     fn version_needed(&self) -> CallVersion {
         match validate::validate_patch(self.clone()) {
             Ok(patch) if patch.is_availability_only() => CallVersion::FIRST,
+            _ if self.hidden.is_some() => CallVersion::TENTH,
             _ if !self.former_ids.is_empty() => CallVersion::NINTH,
             _ if self.series.is_some() || self.episode.is_some() => CallVersion::EIGHTH,
             _ => CallVersion::FIFTH,
         }
+    }
+}
+
+impl CheckedRequest for v1::ListAttributesRequest {
+    fn check(&self) -> Result<(), Failure> {
+        Ok(())
+    }
+
+    fn version_needed(&self) -> CallVersion {
+        CallVersion::TENTH
+    }
+}
+
+impl CheckedRequest for v1::ChangeAttributesRequest {
+    fn check(&self) -> Result<(), Failure> {
+        validate::validate_attribute_change(self).map(drop)
+    }
+
+    fn version_needed(&self) -> CallVersion {
+        CallVersion::TENTH
     }
 }
 

@@ -17,6 +17,7 @@ use bailiwick_core::ranking::spell_category;
 use crate::failure::Failure;
 use crate::v1;
 
+mod attribute_names;
 mod backend;
 mod event;
 mod event_json;
@@ -33,6 +34,9 @@ mod shop;
 mod text;
 mod time;
 
+pub use attribute_names::{
+    AttributeChange, PUBLIC_FIELDS, has_attribute_name, validate_attribute_change,
+};
 pub use backend::{
     check_batch_size, check_events_batch, count_asked_items, defer_batch_entry,
     validate_key_request, validate_token_request,

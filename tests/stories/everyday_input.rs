@@ -68,7 +68,7 @@ async fn only_items_that_may_be_shown_come_however_that_was_written() {
 }
 
 #[tokio::test]
-async fn a_listed_item_can_be_put_back_whole_and_a_lost_vector_is_named() {
+async fn a_listed_item_can_be_put_back_whole_with_or_without_its_vector() {
     let ann = log_in("ann", "de", "eu").await;
     let vector = catalog::item_vector(0, 0);
     let item = json!({"item": "listed-1", "available": false, "vector": vector, "attributes": {"poles": 3}});
@@ -82,7 +82,7 @@ async fn a_listed_item_can_be_put_back_whole_and_a_lost_vector_is_named() {
     let put = call(&ann, "PUT /v1/items", std::slice::from_ref(&whole)).await;
     assert_eq!((&put["warnings"], &read("&include=vector").await), (&json!([]), &whole));
     let put = call(&ann, "PUT /v1/items", &[read("").await]).await;
-    assert!(put["warnings"][0]["error"].as_str().unwrap().contains("include=vector"), "{put}");
+    assert_eq!((&put["warnings"], &read("&include=vector").await), (&json!([]), &whole));
     let (status, refusal) = send(&ann, "GET /v1/items?include=vectors", "").await;
     assert_eq!((status, &refusal["error"]["field"]), (400, &json!("include")));
 }

@@ -10,7 +10,7 @@ use bailiwick_core::limits::{BATCH_ITEMS_MAX, BATCH_PATCHES_MAX};
 use bailiwick_ledger::{DomainSigner, LedgerRefusal};
 use bailiwick_node_cluster::replication::{CommittedCommand, GroupError, RaftGroup};
 use bailiwick_node_ranking::catalog;
-use bailiwick_node_ranking::catalog::{NO_SUCH_ITEM, read};
+use bailiwick_node_ranking::catalog::{ItemCatalog, NO_SUCH_ITEM, read};
 use bailiwick_proto::failure::{Failure, FailureCode};
 use bailiwick_proto::request_check::CheckedRequest as _;
 use bailiwick_proto::store::catalog_command::Change;
@@ -62,13 +62,14 @@ impl CatalogGrant {
 pub struct CatalogService {
     pub(crate) context: Arc<ServiceContext>,
     pub(crate) revisions: Arc<RevisionTracker>,
+    pub(crate) catalog: Arc<ItemCatalog>,
     /// The catalog's Raft group. Unlike a user shard, it stays on a node for as long as the node runs.
     pub(crate) group: Option<Arc<RaftGroup>>,
     pub(crate) signer: Arc<DomainSigner>,
 }
 
 grpc_service!(
-    /// Answers `/v1/items` and `/v1/vectors`.
+    /// Answers `/v1/items`, `/v1/attributes` and `/v1/vectors`.
     impl Items for CatalogService {
         async fn put(
             &self,
@@ -134,6 +135,25 @@ grpc_service!(
             Ok(Response::new(v1::ResizeVectorsResponse { revision: revision.unwrap_or_default() }))
         }
 
+        async fn list_attributes(
+            &self,
+            request: Request<v1::ListAttributesRequest>,
+        ) -> RpcResult<v1::AttributeNames> {
+            let (caller, _) = self.context.accept(request)?;
+            let read = self.read_latest(&caller, |_| Ok(self.list_attribute_names()));
+            let LatestRead { value, is_unconfirmed } = read.await?;
+            Ok(Response::new(v1::AttributeNames { is_unconfirmed, ..value }))
+        }
+
+        async fn change_attributes(
+            &self,
+            request: Request<v1::ChangeAttributesRequest>,
+        ) -> RpcResult<v1::AttributeNames> {
+            let (caller, request) = self.context.accept(request)?;
+            let change = validate::validate_attribute_change(&request)?;
+            Ok(Response::new(self.change_attribute_names(change, &caller).await?))
+        }
+
         async fn patch(
             &self,
             request: Request<v1::PatchItemRequest>,
@@ -181,10 +201,13 @@ impl CatalogService {
 
     pub(super) async fn change_catalog(
         &self,
-        change: Change,
+        mut change: Change,
         grant: &CatalogGrant,
     ) -> Result<(CommittedCommand, CatalogOutcome), Failure> {
         let group = self.catalog_group()?;
+        if group.reader().log_version() < LogVersion::HIDDEN_ITEMS {
+            catalog::hide_by_date(&mut change, group.reader()).map_err(Failure::broken)?;
+        }
         if count_vector_values(&change) > FORMER_VECTOR_VALUES_MAX {
             group.require_log_version(LogVersion::LONG_VECTORS)?;
         }

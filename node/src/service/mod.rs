@@ -1,5 +1,6 @@
 //! The services that a node offers to routers and peers. A router is not trusted: each request is decided here again.
 
+mod attributes;
 mod audit;
 mod caller;
 mod cluster;

@@ -5,24 +5,22 @@ use std::collections::BTreeMap;
 
 use bailiwick_auth::TokenScope;
 use bailiwick_languages::{Language, check_replacement};
-use bailiwick_node_ranking::catalog::{FORMAT, read};
 use bailiwick_node_users::read::read_shop_history;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::users_command::Change;
-use bailiwick_proto::store::{PrivateAttributesRecord, catalog_command};
 use bailiwick_proto::v1;
 use bailiwick_proto::v1::shops_server::Shops;
-use bailiwick_proto::validate::{AttributeAccess, validate_shop};
+use bailiwick_proto::validate::validate_shop;
 use bailiwick_raft::types::LogVersion;
 use tonic::{Request, Response};
 
 use super::CatalogGrant;
+use super::UserService;
 use super::caller::VerifiedCaller;
 use super::desk::name_staff;
 use super::grpc::RpcResult;
 use super::latest_read::LatestRead;
 use super::user_controls::time_to_rfc3339;
-use super::{CatalogService, UserService};
 use crate::service::grpc_service::grpc_service;
 
 grpc_service!(
@@ -104,32 +102,6 @@ impl UserService {
             }
         }
         Ok(shop)
-    }
-}
-
-impl CatalogService {
-    async fn list_private_attributes(
-        &self,
-        caller: &VerifiedCaller,
-    ) -> Result<LatestRead<Vec<String>>, Failure> {
-        if caller.attribute_access() == AttributeAccess::Public {
-            return Ok(LatestRead { value: Vec::new(), is_unconfirmed: None });
-        }
-        self.read_latest(caller, read::read_private_attributes).await
-    }
-
-    async fn put_private_attributes(
-        &self,
-        names: Vec<String>,
-        grant: &CatalogGrant,
-    ) -> Result<(), Failure> {
-        let group = self.catalog_group()?;
-        group.require_log_version(LogVersion::PRIVATE_ATTRIBUTES)?;
-        let row = PrivateAttributesRecord { format: FORMAT, names };
-        let change = catalog_command::Change::PutPrivateAttributes(row);
-        let (committed, _) = self.change_catalog(change, grant).await?;
-        group.wait_applied(committed.log_index, self.context.time_limits.write_timeout).await?;
-        Ok(())
     }
 }
 

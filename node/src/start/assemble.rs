@@ -53,6 +53,7 @@ impl NodeComponents {
         let items = Arc::new(CatalogService {
             context: Arc::clone(&self.context),
             revisions: Arc::clone(&self.revisions),
+            catalog: Arc::clone(&self.catalog),
             group: self.groups.get(&GroupId::Catalog(0)),
             signer: Arc::clone(&self.control_client.signer),
         });

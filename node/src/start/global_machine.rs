@@ -55,7 +55,8 @@ mod tests {
     use bailiwick_node_ranking::catalog::{FORMAT, item_to_stored, read, read_item};
     use bailiwick_proto::store::catalog_command::Change;
     use bailiwick_proto::store::{
-        CatalogCommand, CatalogOutcome, DeleteItem, PrivateAttributesRecord, PutItems,
+        CatalogCommand, CatalogOutcome, ChangePrivateAttributes, DeleteItem,
+        PrivateAttributesRecord, PutItems,
     };
     use bailiwick_proto::v1;
     use bailiwick_proto::validate::{AttributeAccess, validate_item};
@@ -140,6 +141,7 @@ mod tests {
             Change::PutPrivateAttributes(PrivateAttributesRecord {
                 format: FORMAT,
                 names: vec![name.into()],
+                imported: Vec::new(),
             })
         };
         let mut replica = SignedCatalog::new();
@@ -148,10 +150,13 @@ mod tests {
         replica.machine = GlobalViews::default().build_machine(&GROUP, Some(UnixMillis(0)));
         replica.apply(Change::DeleteItem(DeleteItem { item: "plug".into() }));
         replica.apply(keep_private("margin"));
+        let change =
+            ChangePrivateAttributes { add: vec!["supplier".into()], remove: vec!["cost".into()] };
+        replica.apply(Change::ChangePrivateAttributes(change));
         assert!(replica.find_item("plug").is_some());
         assert_eq!(
-            read::read_private_attributes(&replica.rows.reader()).unwrap(),
-            ["cost", "margin"]
+            read::read_private_attributes(&replica.rows.reader()).unwrap().names,
+            ["cost", "margin", "supplier"]
         );
     }
 

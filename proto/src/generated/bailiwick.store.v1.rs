@@ -901,7 +901,7 @@ pub struct CatalogCommand {
     pub format: u32,
     #[prost(int64, tag = "2")]
     pub at_ms: i64,
-    #[prost(oneof = "catalog_command::Change", tags = "3, 4, 5, 6, 7, 8, 9, 10, 11")]
+    #[prost(oneof = "catalog_command::Change", tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12")]
     pub change: ::core::option::Option<catalog_command::Change>,
 }
 /// Nested message and enum types in `CatalogCommand`.
@@ -930,6 +930,9 @@ pub mod catalog_command {
         /// From log version 14 on.
         #[prost(message, tag = "11")]
         PutPrivateAttributes(super::PrivateAttributesRecord),
+        /// From log version 17 on.
+        #[prost(message, tag = "12")]
+        ChangePrivateAttributes(super::ChangePrivateAttributes),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -938,6 +941,17 @@ pub struct PrivateAttributesRecord {
     pub format: u32,
     #[prost(string, repeated, tag = "2")]
     pub names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Those of `names` that an import has added. A new list does not remove them. From log version 17 on.
+    #[prost(string, repeated, tag = "3")]
+    pub imported: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// Adds the names of an import to the private attributes, and removes others.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ChangePrivateAttributes {
+    #[prost(string, repeated, tag = "1")]
+    pub add: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "2")]
+    pub remove: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PatchItems {
@@ -1104,6 +1118,9 @@ pub struct StoredItem {
     /// From log version 16 on.
     #[prost(string, repeated, tag = "23")]
     pub former_ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The field `hidden` of the API. `hidden` above is the opposite of its `available`. From log version 17 on.
+    #[prost(bool, tag = "24")]
+    pub is_withheld: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct UsersCommand {
@@ -2982,7 +2999,7 @@ pub struct CatalogOutcome {
     pub lost_limits: ::prost::alloc::vec::Vec<u32>,
     #[prost(enumeration = "FailureCode", tag = "5")]
     pub code: i32,
-    /// The positions of the items without a vector that replaced one with a vector.
+    /// The positions of the items without a vector that replaced one with a vector. Only before log version 17.
     #[prost(uint32, repeated, tag = "6")]
     pub lost_vectors: ::prost::alloc::vec::Vec<u32>,
     /// The positions of the items that replaced one with further former ids.

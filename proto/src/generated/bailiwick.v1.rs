@@ -444,6 +444,7 @@ pub struct Shop {
     >,
     /// The attributes of items that only API keys, staff and the filters of named rows can use. All domains share this
     /// list, and only API keys and staff get it. Without it, a change keeps it. In protobuf, one empty text clears it.
+    /// The names that an import has added stay, until `PATCH /v1/attributes` publishes them.
     #[prost(string, repeated, tag = "8")]
     #[serde(
         deserialize_with = "crate::json_field::read_present_list",
@@ -2476,6 +2477,55 @@ pub struct Item {
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub former_ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// True if the item is never recommended, as after Hide in the console. A PUT can set this, but only a PATCH clears it.
+    #[prost(bool, optional, tag = "24")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hidden: ::core::option::Option<bool>,
+    /// Only in a file of `bailiwick export items`, for the import: the item's attributes that visitors see. A PUT ignores it.
+    #[prost(string, repeated, tag = "25")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub public_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[schemars(deny_unknown_fields)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListAttributesRequest {}
+/// A change of who sees attributes. All of it is stored, or nothing. Names are compared without regard to case.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[schemars(deny_unknown_fields)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ChangeAttributesRequest {
+    /// The attributes that an import is about to store. Each becomes private, unless an item already has it in public.
+    #[prost(string, repeated, tag = "1")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub private_if_new: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The attributes that become public. One that was listed with `PUT /v1/shop` needs the scope `items:write`.
+    #[prost(string, repeated, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub publish: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// The names of the catalog's attributes.
+#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(default)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AttributeNames {
+    /// The attributes that visitors don't see, whether or not an item has them.
+    #[prost(string, repeated, tag = "1")]
+    #[serde(
+        deserialize_with = "crate::json_field::read_present_list",
+        serialize_with = "crate::json_field::write_present_list"
+    )]
+    pub private_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The attributes that an item has, and that visitors see.
+    #[prost(string, repeated, tag = "2")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub public_attributes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// True if no leader confirmed the read in time. It may then lack the latest changes.
+    #[prost(bool, optional, tag = "3")]
+    pub is_unconfirmed: ::core::option::Option<bool>,
 }
 /// The state of one SKU.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -2652,6 +2702,10 @@ pub struct PatchItemRequest {
     )]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub former_ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// True keeps the item out of all recommendations, whatever its other fields say later. False ends that.
+    #[prost(bool, optional, tag = "23")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hidden: ::core::option::Option<bool>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -7206,6 +7260,50 @@ pub mod items_client {
                 .insert(GrpcMethod::new("bailiwick.v1.Items", "ResizeVectors"));
             self.inner.unary(req, path, codec).await
         }
+        /// GET /v1/attributes. Needs the scope `catalog:write`, `items:write` or `export`
+        pub async fn list_attributes(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListAttributesRequest>,
+        ) -> std::result::Result<tonic::Response<super::AttributeNames>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/bailiwick.v1.Items/ListAttributes",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("bailiwick.v1.Items", "ListAttributes"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// PATCH /v1/attributes
+        pub async fn change_attributes(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ChangeAttributesRequest>,
+        ) -> std::result::Result<tonic::Response<super::AttributeNames>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/bailiwick.v1.Items/ChangeAttributes",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("bailiwick.v1.Items", "ChangeAttributes"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -7275,6 +7373,16 @@ pub mod items_server {
             tonic::Response<super::ResizeVectorsResponse>,
             tonic::Status,
         >;
+        /// GET /v1/attributes. Needs the scope `catalog:write`, `items:write` or `export`
+        async fn list_attributes(
+            &self,
+            request: tonic::Request<super::ListAttributesRequest>,
+        ) -> std::result::Result<tonic::Response<super::AttributeNames>, tonic::Status>;
+        /// PATCH /v1/attributes
+        async fn change_attributes(
+            &self,
+            request: tonic::Request<super::ChangeAttributesRequest>,
+        ) -> std::result::Result<tonic::Response<super::AttributeNames>, tonic::Status>;
     }
     /// The catalog. Any token may read the published items. Changes need the scope `catalog:write` or `items:write`.
     #[derive(Debug)]
@@ -7645,6 +7753,96 @@ pub mod items_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ResizeVectorsSvc(inner);
+                        let codec = crate::bytes_codec::BytesCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/bailiwick.v1.Items/ListAttributes" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListAttributesSvc<T: Items>(pub Arc<T>);
+                    impl<
+                        T: Items,
+                    > tonic::server::UnaryService<super::ListAttributesRequest>
+                    for ListAttributesSvc<T> {
+                        type Response = super::AttributeNames;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListAttributesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Items>::list_attributes(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListAttributesSvc(inner);
+                        let codec = crate::bytes_codec::BytesCodec;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = crate::unary_server::serve_unary(&mut grpc, method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/bailiwick.v1.Items/ChangeAttributes" => {
+                    #[allow(non_camel_case_types)]
+                    struct ChangeAttributesSvc<T: Items>(pub Arc<T>);
+                    impl<
+                        T: Items,
+                    > tonic::server::UnaryService<super::ChangeAttributesRequest>
+                    for ChangeAttributesSvc<T> {
+                        type Response = super::AttributeNames;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ChangeAttributesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Items>::change_attributes(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ChangeAttributesSvc(inner);
                         let codec = crate::bytes_codec::BytesCodec;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

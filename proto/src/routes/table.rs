@@ -398,6 +398,16 @@ routes! {
         "Items/Delete"(DeleteItemRequest, path: item) -> DeleteItemResponse,
         CATALOG;
 
+    /// Listing the private and the public attributes.
+    ListAttributes, "list_attributes", GET "/v1/attributes",
+        "Items/ListAttributes"(ListAttributesRequest) -> AttributeNames,
+        RouteRules { access: LIST_CATALOG, ..CATALOG };
+
+    /// Keeping new attributes private, or publishing some.
+    ChangeAttributes, "change_attributes", PATCH "/v1/attributes",
+        "Items/ChangeAttributes"(ChangeAttributesRequest) -> AttributeNames,
+        RouteRules { timeout_seconds_min: 10, ..CATALOG };
+
     /// Defining a row.
     PutRow, "put_row", PUT "/v1/rows/{name}",
         "Rows/Put"(Row, path: name) -> ChangeRowResponse,

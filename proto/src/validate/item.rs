@@ -46,6 +46,8 @@ pub struct ItemRecord {
     pub barred_in: Vec<Jurisdiction>,
     /// False if the item may not be shown anywhere.
     pub available: bool,
+    /// True if the item is never recommended, whatever its other fields say.
+    pub is_hidden: bool,
     /// The vector, with at most [`limits::VECTOR_DIMENSIONS_MAX`] finite components. It is empty if none was given.
     pub vector: Vec<f32>,
     /// The attributes that are texts.
@@ -103,6 +105,7 @@ pub fn validate_item(found: v1::Item) -> ValidationResult<ItemRecord> {
         min_age: validate_min_age(found.min_age)?,
         barred_in: parse_barred_jurisdictions(&found.barred_in)?,
         available: found.available.unwrap_or(true),
+        is_hidden: found.hidden == Some(true),
         vector: validate_vector(found.vector)?,
         attributes: texts.filter_map(|(name, value)| Some((name, value.text?))).collect(),
         typed_attributes,

@@ -36,6 +36,7 @@ impl PatchRecord {
 pub fn validate_patch(found: v1::PatchItemRequest) -> ValidationResult<PatchRecord> {
     let fields = [
         ("available", found.available.is_some()),
+        ("hidden", found.hidden.is_some()),
         ("title", found.title.is_some()),
         ("description", found.description.is_some()),
         ("category", !found.category.is_empty()),
@@ -82,6 +83,8 @@ impl From<v1::PatchItemRequest> for v1::Item {
             barred_in: list(patch.barred_in),
             sensitive: list(patch.sensitive),
             available: patch.available,
+            hidden: patch.hidden,
+            public_attributes: Vec::new(),
             vector: patch.vector,
             attributes: Default::default(),
             typed_attributes: patch.attributes,

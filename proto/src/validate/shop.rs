@@ -6,7 +6,9 @@ use bailiwick_core::limits::ATTRIBUTES_MAX;
 use prost::Message as _;
 
 use super::text::{shorten_for_message, validate_prose, validate_text};
-use super::{ValidationResult, mark_present, read_present, validate_labels, validate_optional};
+use super::{
+    PUBLIC_FIELDS, ValidationResult, mark_present, read_present, validate_labels, validate_optional,
+};
 use crate::failure::Failure;
 use crate::v1;
 
@@ -18,10 +20,6 @@ const TEXT_BYTES_MAX: usize = 4096;
 /// The texts of one language must fit one stored row.
 const LANGUAGE_BYTES_MAX: usize = 56 << 10;
 const ALL_TEXTS_BYTES_MAX: usize = 256 << 10;
-
-/// The fields of an item that could be mistaken for attributes. They are always public.
-const PUBLIC_FIELDS: [&str; 8] =
-    ["item", "title", "description", "category", "creator", "language", "origin", "skus"];
 
 /// The attributes of items that exist for a caller.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

@@ -26,6 +26,7 @@ pub(super) fn build_routes() -> Router<Arc<Console>> {
         .route("/console/v1/keys/{name}", delete(forward_call))
         .route("/console/shop", get(show_shop))
         .route("/console/v1/shop", get(forward_call).put(forward_call))
+        .route("/console/v1/attributes", get(forward_call).patch(forward_call))
         .route("/console/v1/items", get(forward_call))
         .route("/console/v1/items/{item}", get(forward_call).patch(forward_call))
         .route("/console/v1/rows", get(forward_call))

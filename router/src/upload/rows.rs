@@ -44,7 +44,9 @@ impl UploadRow for v1::Item {
 
     fn into_encoded(self) -> EncodedRow {
         let has_skus = !self.skus.is_empty() || !self.sku_details.is_empty();
-        let version_needed = if !self.former_ids.is_empty() {
+        let version_needed = if self.hidden() {
+            CallVersion::TENTH
+        } else if !self.former_ids.is_empty() {
             CallVersion::NINTH
         } else if !self.series().is_empty() || self.episode.is_some() {
             CallVersion::EIGHTH
@@ -64,7 +66,9 @@ impl UploadRow for v1::PatchItemRequest {
 
     fn into_encoded(self) -> EncodedRow {
         let has_episode = self.series.is_some() || self.episode.is_some();
-        let version_needed = if !self.former_ids.is_empty() {
+        let version_needed = if self.hidden.is_some() {
+            CallVersion::TENTH
+        } else if !self.former_ids.is_empty() {
             CallVersion::NINTH
         } else if has_episode {
             CallVersion::EIGHTH

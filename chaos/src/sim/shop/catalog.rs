@@ -25,12 +25,13 @@ fn draw_item(takes_vectors: bool, dice: &mut ChaCha8Rng) -> Value {
 fn draw_patch(dice: &mut ChaCha8Rng) -> Value {
     let item = pick_name(dice);
     let other = pick_name(dice);
-    match dice.random_range(0..6) {
+    match dice.random_range(0..7) {
         0 => json!({"item": item, "available": dice.random::<bool>()}),
         1 => json!({"item": item, "skus": [other], "create": true}),
         2 => json!({"item": item, "sku_details": {other: {"available": false}}}),
         3 => json!({"item": item, "available": false, "former_ids": [other], "create": true}),
         4 => json!({"item": item, "former_ids": []}),
+        5 => json!({"item": item, "hidden": dice.random::<bool>()}),
         _ => json!({"item": item, "attributes": {other: item}}),
     }
 }
@@ -48,6 +49,9 @@ impl<H: ShopHost> Shop<H> {
         let shop = json!({"name": format!("Shop {round}"), "texts": {"de": {"reason.popular": round.to_string()}},
             "private_attributes": [format!("margin-{round}")]});
         self.demand(&staff, Route::PutShop, "", shop).await?;
+        let names = json!({"private_if_new": [format!("cost-{}", round % 3)], "publish": [format!("cost-{}", (round + 1) % 3)]});
+        // A catalog that is not upgraded yet refuses this.
+        self.offer(&self.staff(pick_home(dice)), Route::ChangeAttributes, "", names).await;
         let dimensions = if dice.random_ratio(1, 4) { DIMENSIONS * 2 } else { DIMENSIONS };
         self.demand(&staff, Route::ResizeVectors, "", json!({"dimensions": dimensions})).await?;
         self.offer(&staff, Route::DeleteItem, pick_name(dice), Value::Null).await;

@@ -116,11 +116,12 @@ pub(super) const WAITING_TIME: &str = "the oldest has waited";
 pub(super) const RUN_ID_FIELD: &str = "run";
 
 /// The fields in which server keys and staff see private attributes. For all other observers they must be equal.
-pub(super) const STAFF_FIELDS: [&str; 2] = ["attributes", "private_attributes"];
+pub(super) const STAFF_FIELDS: [&str; 3] =
+    ["attributes", "private_attributes", "public_attributes"];
 
 /// The routes that no observer calls during a cut. Only the side of the catalog's leader answers them, and chance elects it.
-pub(super) const CATALOG_READS: [Route; 4] =
-    [Route::GetItem, Route::ListItems, Route::GetRow, Route::ListRows];
+pub(super) const CATALOG_READS: [Route; 5] =
+    [Route::GetItem, Route::ListItems, Route::ListAttributes, Route::GetRow, Route::ListRows];
 
 /// Returns whether an answer tells of a node that has answered too late, or whose peers' hellos were so late that its clock
 /// seems wrong. The observer then asks once more, and the second answer is compared.
@@ -131,7 +132,9 @@ pub(super) fn shows_lost_packets(route: Route, body: &[u8]) -> bool {
         LearningStatus => text.matches(r#""node":"#).count() > text.matches("lists_run").count(),
         ClusterStatus => text.contains("ms off its peers'"),
         // The catalog's leader may be far away, and has not confirmed the read in time.
-        GetItem | ListItems | GetRow | ListRows | GetShop => text.contains(r#""is_unconfirmed":"#),
+        GetItem | ListItems | ListAttributes | GetRow | ListRows | GetShop => {
+            text.contains(r#""is_unconfirmed":"#)
+        }
         _ => false,
     }
 }

@@ -170,6 +170,7 @@ impl ObserverClues {
             Route::GetLetterFacts => json!({"home": other_place, "items": SECRET_ITEMS}),
             Route::AnswerCase => json!({"answer": "It is popular."}),
             Route::ResizeVectors => json!({"dimensions": 4}),
+            Route::ChangeAttributes => json!({"private_if_new": [SCRATCH_NAME]}),
             Route::PutItems | Route::PatchItems => json!([{"item": SCRATCH_NAME, "title": "New"}]),
             Route::PatchItem => json!({"available": false}),
             Route::PutShop => json!({"name": SCRATCH_NAME}),

@@ -62,6 +62,9 @@ pub struct Episode {
 }
 
 impl ItemMetadata {
+    /// The time of publication of a draft: the first moment of the year 9999.
+    pub const DRAFT_DATE: UnixMillis = UnixMillis(253_370_764_800_000);
+
     /// Returns an available item without any other attributes.
     pub const fn new(id: ItemId) -> Self {
         Self {

@@ -193,6 +193,10 @@ impl LogVersion {
     pub const FUTURE_TIMES: Self = Self(17);
     /// A user's choices remember the last answers of imports.
     pub const IMPORTED_ANSWERS: Self = Self(17);
+    /// An import adds private attributes, which no new list removes.
+    pub const IMPORTED_ATTRIBUTES: Self = Self(17);
+    /// An item has a field for Hide. An item that is replaced keeps that field, and its vector.
+    pub const HIDDEN_ITEMS: Self = Self(17);
 
     /// The newest version that this build applies.
     pub const NEWEST: Self = Self(17);

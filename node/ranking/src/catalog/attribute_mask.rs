@@ -8,7 +8,7 @@ use std::borrow::Cow;
 use bailiwick_core::ranking::{AttributeCondition, ItemMetadata};
 use bailiwick_learning::TextIndex;
 use bailiwick_proto::store::StoredItem;
-use bailiwick_proto::validate::{AttributeAccess, normalize_text};
+use bailiwick_proto::validate::{AttributeAccess, has_attribute_name, normalize_text};
 
 /// The names of the attributes that are hidden from one caller.
 #[derive(Clone, Copy)]
@@ -26,7 +26,10 @@ impl<'a> AttributeMask<'a> {
 
     /// Returns whether an attribute exists for the caller.
     pub fn is_visible(self, name: &str) -> bool {
-        let is_hidden = |name: &str| self.hidden.iter().any(|hidden| hidden == name);
+        // A private `Creator` must not take the filter on the field `creator` away.
+        let is_hidden = |name: &str| {
+            has_attribute_name(self.hidden, name) && !ItemMetadata::FIELD_NAMES.contains(&name)
+        };
         // Early releases stored names without normalizing them.
         if name.is_ascii() {
             !is_hidden(name)

@@ -7,8 +7,10 @@ use bailiwick_proto::store::{
     CatalogOutcome, HideItem, ItemPatch, ItemRefusal, SkuOwnerRecord, StoredItem, StoredSku,
 };
 use bailiwick_raft::store::machine::StateView;
+use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
 
+use super::hiding::date_to_field;
 use super::key::CatalogKey;
 use super::machine::{put_space, read_dimensions};
 use super::records::{FORMAT, drop_null_attributes, stored_to_metadata};
@@ -149,23 +151,39 @@ fn add_result(outcome: &mut CatalogOutcome, position: u32, result: Result<bool, 
     }
 }
 
-/// Stores items. From log version 7 on, a new item gets the time `added_ms`, and any other keeps its own.
+/// Stores items. From log version 7 on, a new item gets the time `now_ms`, and any other keeps its own. From version 17
+/// on, a hidden item stays hidden, and one that comes without a vector keeps its own.
 pub(super) fn put_items(
     items: Vec<StoredItem>,
-    added_ms: Option<i64>,
+    now_ms: i64,
+    version: LogVersion,
     view: &mut StateView<'_>,
 ) -> CatalogOutcome {
     let mut outcome = CatalogOutcome::default();
-    for (position, item) in (0..).zip(items) {
-        let old = read_item(&item.item, view);
-        let added_ms = added_ms.map_or(0, |now| old.as_ref().map_or(now, |old| old.added_ms));
-        let item = StoredItem { added_ms, ..item };
+    for (position, mut item) in (0..).zip(items) {
+        let mut old = read_item(&item.item, view);
+        item.added_ms = 0;
+        if version >= LogVersion::ADDED_TIMES {
+            item.added_ms = old.as_ref().map_or(now_ms, |old| old.added_ms);
+        }
+        let has_new_vector = !item.vector.is_empty();
+        if version >= LogVersion::HIDDEN_ITEMS {
+            item = date_to_field(item);
+            old = old.map(date_to_field);
+            if let Some(old) = &old {
+                item.is_withheld |= old.is_withheld;
+                if !has_new_vector {
+                    item.vector.clone_from(&old.vector);
+                }
+            }
+        }
+
         let loses_vector =
             item.vector.is_empty() && old.as_ref().is_some_and(|old| !old.vector.is_empty());
         let loses_former_ids = old
             .as_ref()
             .is_some_and(|old| old.former_ids.iter().any(|id| !item.former_ids.contains(id)));
-        let result = store_item(item, old.as_ref(), true, view).map_err(refuse_item);
+        let result = store_item(item, old.as_ref(), has_new_vector, view).map_err(refuse_item);
         if result.is_ok() {
             outcome.lost_vectors.extend(loses_vector.then_some(position));
             outcome.lost_former_ids.extend(loses_former_ids.then_some(position));
@@ -177,7 +195,7 @@ pub(super) fn put_items(
 
 fn has_lost_limit(old: &StoredItem, new: &StoredItem) -> bool {
     new.min_age < old.min_age
-        || (new.expires_ms == 0 && old.expires_ms != 0)
+        || (new.expires_ms == 0 && old.expires_ms != 0 && !new.is_withheld)
         || old.barred_in.iter().any(|place| !new.barred_in.contains(place))
         || old.sensitive.iter().any(|name| !new.sensitive.contains(name))
 }
@@ -185,11 +203,12 @@ fn has_lost_limit(old: &StoredItem, new: &StoredItem) -> bool {
 pub(super) fn patch_items(
     patches: Vec<ItemPatch>,
     now_ms: i64,
+    version: LogVersion,
     view: &mut StateView<'_>,
 ) -> CatalogOutcome {
     let mut outcome = CatalogOutcome::default();
     for (position, patch) in (0..).zip(patches) {
-        add_result(&mut outcome, position, patch_item(patch, now_ms, view));
+        add_result(&mut outcome, position, patch_item(patch, now_ms, version, view));
     }
     outcome
 }
@@ -197,12 +216,16 @@ pub(super) fn patch_items(
 fn patch_item(
     patch: ItemPatch,
     now_ms: i64,
+    version: LogVersion,
     view: &mut StateView<'_>,
 ) -> Result<bool, CodedFailure> {
     let ItemPatch { values, fields, create } = patch;
     let values = values.ok_or_else(|| refuse_item("the change has no values"))?;
-    let old =
-        read_item(&values.item, view).or_else(|| read_item(&find_owner(&values.item, view)?, view));
+    let settle_hiding =
+        if version >= LogVersion::HIDDEN_ITEMS { date_to_field } else { std::convert::identity };
+    let old = read_item(&values.item, view)
+        .or_else(|| read_item(&find_owner(&values.item, view)?, view))
+        .map(settle_hiding);
     let mut item = match &old {
         Some(old) => old.clone(),
         None if create => StoredItem {
@@ -240,6 +263,7 @@ fn patch_item(
         merge_sku(&mut item, StoredSku { sku: values.item, available, attributes });
     } else {
         merge_values(&mut item, values, &fields);
+        item = settle_hiding(item);
     }
     drop_null_attributes(&mut item);
     if old.as_ref() == Some(&item) {
@@ -255,6 +279,7 @@ fn merge_values(item: &mut StoredItem, mut values: StoredItem, fields: &[String]
         match field.as_str() {
             "available" if values.skus.is_empty() => set_availability(item, !values.hidden),
             "available" => item.hidden = values.hidden,
+            "hidden" => item.is_withheld = values.is_withheld,
             "title" => item.title = take(&mut values.title),
             "description" => item.description = take(&mut values.description),
             "category" => item.category = take(&mut values.category),

@@ -6,9 +6,7 @@ use bailiwick_ann::{Metric, VectorSpace};
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::limits;
 use bailiwick_proto::store::catalog_command::Change as Command;
-use bailiwick_proto::store::{
-    CatalogCommand, CatalogOutcome, NamedRowRecord, PrivateAttributesRecord, SpaceRecord,
-};
+use bailiwick_proto::store::{CatalogCommand, CatalogOutcome, NamedRowRecord, SpaceRecord};
 use bailiwick_raft::store::StoreError;
 use bailiwick_raft::store::machine::{
     CommandDecodeError, CommandPosition, StateChange, StateMachine, StateView,
@@ -18,6 +16,7 @@ use prost::Message as _;
 
 use super::item_changes::{delete_item, hide_item, patch_items, put_items};
 use super::key::CatalogKey;
+use super::private_attributes::{change_private_attributes, put_private_attributes};
 use super::records::{FORMAT, space_to_record};
 use crate::catalog::index_manifest;
 use crate::catalog::view::ItemCatalog;
@@ -48,7 +47,7 @@ impl CatalogMachine {
     }
 }
 
-fn refused_outcome(reason: &str) -> CatalogOutcome {
+pub(super) fn refused_outcome(reason: &str) -> CatalogOutcome {
     CatalogOutcome { refused: reason.to_owned(), ..CatalogOutcome::default() }
 }
 
@@ -120,29 +119,6 @@ fn set_named_row(
     CatalogOutcome { changed: changed.into(), ..CatalogOutcome::default() }
 }
 
-fn put_private_attributes(
-    row: &PrivateAttributesRecord,
-    view: &mut StateView<'_>,
-) -> CatalogOutcome {
-    match view.put(&CatalogKey::PrivateAttributes.to_bytes(), row.encode_to_vec()) {
-        Ok(()) => CatalogOutcome { changed: 1, ..CatalogOutcome::default() },
-        Err(refusal) => refused_outcome(&refusal.to_string()),
-    }
-}
-
-/// A restore brings back values that were deleted before their name left the list. So it removes no name.
-fn add_private_attributes(
-    mut row: PrivateAttributesRecord,
-    view: &mut StateView<'_>,
-) -> CatalogOutcome {
-    let stored = view.get(&CatalogKey::PrivateAttributes.to_bytes());
-    let stored = stored.and_then(|stored| PrivateAttributesRecord::decode(stored).ok());
-    row.names.extend(stored.unwrap_or_default().names);
-    row.names.sort();
-    row.names.dedup();
-    put_private_attributes(&row, view)
-}
-
 /// Decodes a command that this build can apply. A leader checks with it what it proposes.
 pub fn decode_catalog_command(bytes: &[u8]) -> Result<Command, CommandDecodeError> {
     decode_with_time(bytes).map(|(change, _)| change)
@@ -160,17 +136,19 @@ fn decode_with_time(bytes: &[u8]) -> Result<(Command, i64), CommandDecodeError> 
 impl StateMachine for CatalogMachine {
     fn apply(&self, at: CommandPosition, command: &[u8], view: &mut StateView<'_>) -> Vec<u8> {
         let outcome = match decode_with_time(command) {
-            Ok((Command::PutPrivateAttributes(row), at_ms)) if self.is_undone(at_ms) => {
-                add_private_attributes(row, view)
+            Ok((Command::PutPrivateAttributes(list), at_ms)) => {
+                put_private_attributes(list, self.is_undone(at_ms), view)
+            }
+            Ok((Command::ChangePrivateAttributes(change), at_ms)) => {
+                change_private_attributes(&change, self.is_undone(at_ms), view)
             }
             Ok((_, at_ms)) if self.is_undone(at_ms) => CatalogOutcome::default(),
-            Ok((Command::PutPrivateAttributes(row), _)) => put_private_attributes(&row, view),
-            Ok((Command::PutItems(put), at_ms)) => put_items(
-                put.items,
-                (at.log_version >= LogVersion::ADDED_TIMES).then_some(at_ms),
-                view,
-            ),
-            Ok((Command::PatchItems(change), at_ms)) => patch_items(change.patches, at_ms, view),
+            Ok((Command::PutItems(put), at_ms)) => {
+                put_items(put.items, at_ms, at.log_version, view)
+            }
+            Ok((Command::PatchItems(change), at_ms)) => {
+                patch_items(change.patches, at_ms, at.log_version, view)
+            }
             Ok((Command::PutNamedRow(row), _)) => match &row.definition {
                 Some(definition) => {
                     let row = date_named_row(&definition.name, &row, at, view);

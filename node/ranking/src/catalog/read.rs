@@ -19,7 +19,7 @@ use super::records::stored_to_item;
 
 const ITEMS_PER_PAGE_MAX: usize = 1000;
 
-fn read_row<M: Message + Default>(
+pub(super) fn read_row<M: Message + Default>(
     reader: &StateReader,
     key: &[u8],
 ) -> Result<Option<M>, StoreError> {
@@ -50,15 +50,15 @@ pub fn read_item(
     let published_ms = ExpiryFilter { now }.published_until().0;
     let row = row.filter(|row| access == AttributeAccess::Full || row.published_ms <= published_ms);
     // The list is read second, so it covers a value that was uploaded right after its name became private.
-    let private = read_private_attributes(reader)?;
+    let private = read_private_attributes(reader)?.names;
     Ok(row.map(|row| stored_to_item(AttributeMask::new(&private, access).mask_row(row))))
 }
 
-/// Reads the names of the private attributes.
-pub fn read_private_attributes(reader: &StateReader) -> Result<Vec<String>, StoreError> {
-    let row =
-        read_row::<PrivateAttributesRecord>(reader, &CatalogKey::PrivateAttributes.to_bytes())?;
-    Ok(row.unwrap_or_default().names)
+/// Reads the list of the private attributes.
+pub fn read_private_attributes(
+    reader: &StateReader,
+) -> Result<PrivateAttributesRecord, StoreError> {
+    Ok(read_row(reader, &CatalogKey::PrivateAttributes.to_bytes())?.unwrap_or_default())
 }
 
 /// Reads the next items in the order of their ids, with their private attributes. `PUT` takes each of them back, so a

@@ -9,6 +9,7 @@ use bailiwick_proto::store::{ItemPatch, SpaceRecord, StoredItem, StoredSku};
 use bailiwick_proto::v1;
 use bailiwick_proto::validate::{ItemRecord, PatchRecord, normalize_text};
 
+use super::hiding::{HIDING_DATE, date_to_field};
 use super::skus::{combine_attributes, is_available, is_in_stock, list_sku_attributes};
 
 /// The version of the catalog's commands and records.
@@ -89,6 +90,7 @@ fn record_to_values(item: ItemRecord) -> StoredItem {
         min_age: item.min_age.into(),
         barred_in,
         hidden: !item.available,
+        is_withheld: item.is_hidden,
         vector: item.vector,
         attributes: item.attributes,
         typed_attributes: item.typed_attributes,
@@ -108,6 +110,7 @@ fn non_empty(text: String) -> Option<String> {
 
 /// Returns the public form of a record.
 pub(super) fn stored_to_item(stored: StoredItem) -> v1::Item {
+    let stored = date_to_field(stored);
     let to_details = |sku: StoredSku| {
         (
             sku.sku,
@@ -117,6 +120,8 @@ pub(super) fn stored_to_item(stored: StoredItem) -> v1::Item {
     let has_details = |sku: &StoredSku| !is_in_stock(sku) || !sku.attributes.is_empty();
     v1::Item {
         available: Some(is_available(&stored)),
+        hidden: stored.is_withheld.then_some(true),
+        public_attributes: Vec::new(),
         skus: stored.skus.iter().map(|sku| sku.sku.clone()).collect(),
         sku_details: stored.skus.into_iter().filter(has_details).map(to_details).collect(),
         description: non_empty(stored.description),
@@ -163,7 +168,11 @@ pub fn stored_to_metadata(stored: &StoredItem) -> Option<ItemMetadata> {
         origin: read_place(&stored.origin).ok().map(|place| place.to_string()),
         published: (stored.published_ms != 0).then_some(UnixMillis(stored.published_ms)),
         added: (stored.added_ms != 0).then_some(UnixMillis(stored.added_ms)),
-        expires: (stored.expires_ms != 0).then_some(UnixMillis(stored.expires_ms)),
+        expires: if stored.is_withheld {
+            Some(HIDING_DATE)
+        } else {
+            (stored.expires_ms != 0).then_some(UnixMillis(stored.expires_ms))
+        },
         min_age: u8::try_from(stored.min_age).ok()?,
         barred_in: barred.ok()?,
         available: is_available(stored),

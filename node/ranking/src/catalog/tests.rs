@@ -11,6 +11,7 @@ use super::{FORMAT, check_catalog_proposal};
 
 mod item_changes;
 mod renames;
+mod visibility;
 
 /// Returns a manifest that the third entry of a log may publish.
 fn good() -> GenerationManifest {

@@ -177,10 +177,12 @@ pub struct CatalogView<'a> {
 impl CatalogView<'_> {
     /// Returns the index of the item that an id, a former id or a SKU names, if it exists for the caller.
     pub fn find_index(&self, item: &ItemId) -> Option<ItemIndex> {
-        let index = self.find_stored_index(item)?;
-        let is_hidden =
-            self.hidden_from.is_some() && self.metadata(index)?.published >= self.hidden_from;
-        (!is_hidden).then_some(index)
+        self.find_stored_index(item).filter(|index| self.is_published(*index))
+    }
+
+    fn is_published(&self, index: ItemIndex) -> bool {
+        self.hidden_from.is_none()
+            || self.metadata(index).is_some_and(|item| item.published < self.hidden_from)
     }
 
     /// Does the same for results that all callers share.
@@ -196,7 +198,7 @@ impl CatalogView<'_> {
     }
 
     fn find_present_sku_owner(&self, sku: &ItemId) -> Option<&ItemId> {
-        let owner = self.find_sku_owner(sku)?;
+        let owner = &self.metadata(*self.state.index_by_sku.get(sku)?)?.id;
         Some(self.state.former_ids.find_present_id(owner).unwrap_or(owner))
     }
 
@@ -215,9 +217,10 @@ impl CatalogView<'_> {
         self.hidden_from
     }
 
-    /// Returns the id of the item that a SKU belongs to.
+    /// Returns the id of the item that a SKU belongs to, if that item exists for the caller.
     pub fn find_sku_owner(&self, sku: &ItemId) -> Option<&ItemId> {
-        self.metadata(*self.state.index_by_sku.get(sku)?).map(|item| &item.id)
+        let index = self.state.index_by_sku.get(sku).filter(|index| self.is_published(**index))?;
+        self.metadata(*index).map(|item| &item.id)
     }
 
     /// Returns the items of the editorial list, in its order.
@@ -225,9 +228,10 @@ impl CatalogView<'_> {
         self.state.editorial_items.values().copied()
     }
 
-    /// Returns all items, the latest publication first.
+    /// Returns all items but the drafts, the latest publication first.
     pub fn newest_items(&self) -> impl Iterator<Item = ItemIndex> + '_ {
-        self.state.newest_items.iter().map(|(.., index)| *index)
+        let after_drafts = (Reverse(ItemMetadata::DRAFT_DATE.plus_ms(-1)), 0, 0);
+        self.state.newest_items.range(after_drafts..).map(|(.., index)| *index)
     }
 
     /// Returns the items of a creator, the latest publication first.
@@ -255,9 +259,12 @@ impl CatalogView<'_> {
         self.state.items_by_category.get(category).into_iter().flatten().map(|(.., index)| *index)
     }
 
-    /// Returns all items, the latest first. An item without a date counts from its first upload.
+    /// Returns all items but the drafts, the latest first. An item without a date counts from its first upload.
     pub fn latest_items(&self) -> impl Iterator<Item = ItemIndex> + '_ {
-        self.state.upload_times.merge_with(&self.state.newest_items)
+        let is_draft = |index: &ItemIndex| {
+            self.metadata(*index).is_some_and(|it| it.published >= Some(ItemMetadata::DRAFT_DATE))
+        };
+        self.state.upload_times.merge_with(&self.state.newest_items).skip_while(is_draft)
     }
 
     /// Sorts items as [`CatalogView::latest_items`] lists them.
@@ -287,6 +294,11 @@ impl CatalogView<'_> {
     /// Returns the mask through which a caller reads attributes.
     pub fn attribute_mask(&self, access: AttributeAccess) -> AttributeMask<'_> {
         AttributeMask::new(&self.state.private_attributes, access)
+    }
+
+    /// Returns the names of the attributes that visitors don't see.
+    pub fn private_attributes(&self) -> &[String] {
+        &self.state.private_attributes
     }
 
     /// Returns how many items have an attribute, as a caller sees them.

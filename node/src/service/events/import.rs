@@ -22,7 +22,7 @@ use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::ChangeOrigin;
 use bailiwick_proto::v1::imports_server::Imports;
 use bailiwick_proto::v1::{self, ImportEventsResponse};
-use bailiwick_proto::validate::{self, ConsentChange, ImportRow, OrderCurrencies};
+use bailiwick_proto::validate::{self, AttributeAccess, ConsentChange, ImportRow, OrderCurrencies};
 use bailiwick_raft::types::LogVersion;
 use futures::StreamExt as _;
 use tokio::task::coop::consume_budget;
@@ -285,7 +285,7 @@ impl ImportService {
             rows.former.insert(event.id.clone(), former);
         }
         rows.lacks_times |= event.at.is_none();
-        rows.events.push((line, self.events.to_user_event(event, now)));
+        rows.events.push((line, self.events.to_user_event(event, AttributeAccess::Full, now)));
         Ok(())
     }
 

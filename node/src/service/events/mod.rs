@@ -48,7 +48,7 @@ use bailiwick_proto::routes::PublicRequest as _;
 use bailiwick_proto::store::Sealed;
 use bailiwick_proto::v1;
 use bailiwick_proto::v1::events_server::Events;
-use bailiwick_proto::validate::{self, CheckedEvent, EventBatch};
+use bailiwick_proto::validate::{self, AttributeAccess, CheckedEvent, EventBatch};
 use bailiwick_raft::store::blocking::BlockingExecutor;
 use bailiwick_raft::types::LogVersion;
 use tokio::time::{Instant, timeout};
@@ -431,7 +431,10 @@ impl EventService {
         Ok(PendingEvents {
             key: user.key,
             shard: user.shard,
-            events: events.into_iter().map(|event| self.to_user_event(event, now)).collect(),
+            events: events
+                .into_iter()
+                .map(|event| self.to_user_event(event, caller.attribute_access(), now))
+                .collect(),
             sender,
             may_be_guest: caller.is_guest(),
             encrypted_user_id,
@@ -494,9 +497,14 @@ impl EventService {
             .then(|| user.request_facts(ctx.caller, self.context.anonymous_service))
     }
 
-    /// Converts a validated event. An event about a SKU becomes one about the SKU's item.
-    fn to_user_event(&self, mut event: CheckedEvent, now: UnixMillis) -> UserEvent {
-        if let Some(item) = self.catalog.view().find_sku_owner(&event.item) {
+    /// Converts a validated event. An event about a SKU becomes one about the SKU's item, if the sender may know that item.
+    fn to_user_event(
+        &self,
+        mut event: CheckedEvent,
+        access: AttributeAccess,
+        now: UnixMillis,
+    ) -> UserEvent {
+        if let Some(item) = self.catalog.view_for(access, now).find_sku_owner(&event.item) {
             event.item = item.clone();
         }
         new_event(event, now)

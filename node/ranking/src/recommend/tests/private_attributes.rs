@@ -30,7 +30,11 @@ fn stock_shop(has_secrets: bool) -> CatalogReplica {
 }
 
 fn set_private(shop: &mut CatalogReplica, names: &[&str]) {
-    let row = PrivateAttributesRecord { format: FORMAT, names: from_json(json!(names)) };
+    let row = PrivateAttributesRecord {
+        format: FORMAT,
+        names: from_json(json!(names)),
+        imported: Vec::new(),
+    };
     assert_eq!(shop.apply(Change::PutPrivateAttributes(row)).changed, 1);
 }
 

@@ -169,9 +169,11 @@ fn exploration_adds_no_copy() {
 fn for_a_browser_a_private_attribute_is_an_unknown_one() {
     let mut viewer = song_listener();
     let names = vec!["label".into()];
-    viewer
-        .replica
-        .apply(Change::PutPrivateAttributes(PrivateAttributesRecord { format: FORMAT, names }));
+    viewer.replica.apply(Change::PutPrivateAttributes(PrivateAttributesRecord {
+        format: FORMAT,
+        names,
+        imported: Vec::new(),
+    }));
     viewer.with_request(&json!({"distinct": "label"}), |request, catalog| {
         let page = recommend_items(&request, catalog);
         assert_eq!(list_ids(catalog, &page), viewer.ask(json!({})));
