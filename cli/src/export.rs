@@ -2,7 +2,7 @@
 //!
 //! It holds one page at a time. A file gets its name only when it is whole, so an interrupted export leaves none.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::io::{self, BufWriter, Write};
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -14,6 +14,7 @@ use bailiwick_core::ids::Subject;
 use bailiwick_core::limits;
 use bailiwick_import::{PeopleFile, ReadError};
 use bailiwick_proto::v1;
+use bailiwick_proto::validate::{has_attribute_name, normalize_text};
 use clap::{Args, Subcommand};
 use indicatif::{HumanCount, ProgressBar};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -194,6 +195,21 @@ struct EventCounts {
     events: u64,
 }
 
+/// Returns an item with the list of its attributes that visitors see. An import keeps the others private.
+fn mark_public_attributes(item: &v1::Item, private: &[String]) -> Value {
+    let of_skus = item.sku_details.values().flat_map(|sku| sku.attributes.keys());
+    let mut names: BTreeSet<_> =
+        item.attributes.keys().chain(item.typed_attributes.keys()).chain(of_skus).collect();
+    let mut line = serde_json::json!(item);
+    if let Value::Object(fields) = &mut line
+        && !names.is_empty()
+    {
+        names.retain(|name| !has_attribute_name(private, &normalize_text((*name).clone())));
+        fields.insert("public_attributes".to_owned(), serde_json::json!(names));
+    }
+    line
+}
+
 impl Exporter<'_> {
     fn call_router<A>(
         &mut self,
@@ -225,26 +241,29 @@ impl Exporter<'_> {
 
     fn write_items(&mut self) -> Result<String, ExportError> {
         let mut count = 0;
+        let mut private = Vec::new();
         let mut after = Some(String::new());
         while let Some(last) = after {
             let last = utf8_percent_encode(&last, NON_ALPHANUMERIC);
             let path = format!("/v1/items?include=vector&after_item={last}");
             let page: v1::ListItemsResponse =
                 self.call_router(async |client| client.get(&path).await)?;
-            page.items.iter().try_for_each(|item| self.write_line(item))?;
+            // The list is read second, so it covers a value that was uploaded right after its name became private.
+            let shop: v1::Shop = self.call_router(async |client| client.get("/v1/shop").await)?;
+            private = shop.private_attributes;
+            for item in &page.items {
+                self.write_line(&mark_public_attributes(item, &private))?;
+            }
             count += page.items.len() as u64;
             self.progress.set_message(format!("{} items", HumanCount(count)));
             after = page.next;
         }
 
-        let shop: v1::Shop = self.call_router(async |client| client.get("/v1/shop").await)?;
-        let private = shop.private_attributes.join(", ");
         Ok(if private.is_empty() {
             format!("Items exported: {count}.")
         } else {
-            format!(
-                "Items exported: {count}.\nThe file has private attributes: {private}. Make them private in another cluster before you import it there."
-            )
+            let private = private.join(", ");
+            format!("Items exported: {count}.\nThe file has private attributes: {private}.")
         })
     }
 

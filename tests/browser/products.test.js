@@ -168,11 +168,11 @@ test("an admin makes a key, sees it once, and revokes it", async (t) => {
   assert.equal(await page.locator("#secret").inputValue(), "");
 });
 
-test("a hidden product stays out after a change of its stock, until it is shown again", async (t) => {
+test("a hidden product stays out after a change of its stock and its end, until it is shown again", async (t) => {
   const page = await visit(t, "row=similar&item=bag-1");
   await press(page, "Hide: Birch bag");
   assert.ok(!(await readPreview(page)).includes("Birch bag"));
-  await callApi("PATCH", "items/bag-2", { available: true });
+  await callApi("PATCH", "items/bag-2", { available: true, expires_at: "2999-01-01T00:00:00Z" });
   assert.deepEqual((await callApi("POST", "recommendations", { candidates: ["bag-2"], revision })).items, []);
   await choose(page, "birch bag", "hidden");
   await press(page, "Show again: Birch bag");
@@ -320,6 +320,18 @@ test("the form Shop keeps an attribute from visitors, and shows a misspelled one
     const { items } = await (await fetch(`${cluster.edge}/v1/recommendations`, { method: "POST", body })).json();
     assert.deepEqual(items[0].attributes, attributes);
   }
+
+  // An import adds a name while the form is open. Only a form that has shown that name can publish it.
+  const save = async (names) => {
+    await field.fill(names);
+    await page.getByRole("button", { name: "Save" }).click();
+    await see(page, "#shop-form output", "Saved.");
+    return (await callApi("GET", "attributes")).private_attributes;
+  };
+  await callApi("PATCH", "attributes", { private_if_new: ["margin"] });
+  assert.deepEqual(await save("depot"), ["depot", "margin"]);
+  await page.reload();
+  assert.equal(await save(""), undefined);
 });
 
 test("an officer sees the title and the reason of a contested card", async (t) => {

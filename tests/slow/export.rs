@@ -33,10 +33,13 @@ async fn fill_cluster(cluster: &Cluster) {
         {"item": "007", "title": "=HYPERLINK(\"x\") &amp; <b>", "vector": [0.5, 0.25], "origin": "US-CA", "editorial_rank": 2,
          "min_age": 12, "barred_in": ["IN"], "skus": ["s-1"], "sku_details": {"s-1": {"attributes": {"size": "S"}}},
          "attributes": {"price": 3.5, "tags": ["a, b"]}, "former_ids": ["old"], "category": ["Men > Shoes"]},
-        {"item": "gel", "sensitive": ["health"], "series": "Gels", "episode": 2, "published_at": "2020-01-02T03:04:05Z"},
+        {"item": "gel", "sensitive": ["health"], "series": "Gels", "episode": 2, "published_at": "2020-01-02T03:04:05Z",
+         "hidden": true, "attributes": {"margin": 2, "scent": "Mint"}},
         {"item": "old", "title": "Old", "available": false},
     ]);
     let items: Vec<v1::Item> = serde_json::from_value(items).unwrap();
+    let private = json!({"name": "Velo", "private_attributes": ["margin", "tags"]});
+    let _: Value = cluster.operator_client("eu").put("/v1/shop", &private).await.unwrap();
     assert_eq!(cluster.operator_client("eu").put_items(&items).await.unwrap().errors, []);
 
     let [anna, long, kim, nora, erased] = RESIDENTS.map(|name| log_in(cluster, name));

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use bailiwick_cli_client::RouterArgs;
+use bailiwick_core::limits::CATEGORY_BYTES_MAX;
 use bailiwick_core::places::place_to_code;
 use bailiwick_import::{
     AttributeChoice, ColumnChoice, DateOrder, KindChoice, RatingScale, ReadOptions, ReadProgress,
@@ -39,6 +40,9 @@ pub(crate) struct ItemArgs {
     /// Hide the catalog's items that the file lacks. Give it only a full export.
     #[arg(long)]
     pub(super) hide_missing: bool,
+    /// Let visitors see an attribute. A new one is private, unless cards show it or the file marks it as shown.
+    #[arg(long, value_name = "NAME", value_parser = parse_attribute)]
+    pub(super) public: Vec<String>,
     /// Name of the feed or supplier that the items come from. --hide-missing then hides only items of this source.
     #[arg(long, value_name = "NAME", value_parser = parse_source)]
     pub(super) source: Option<String>,
@@ -65,7 +69,7 @@ pub(crate) struct FileArgs {
     /// Name a column, as in person=user_id or item=2. `time=` reads no column as the time.
     #[arg(long = "column", value_name = "ROLE=COLUMN")]
     columns: Vec<ColumnChoice>,
-    /// Keep a column of items as a public attribute, as in city or place=City.
+    /// Keep a column of items as an attribute, as in city or place=City. Only --public shows a new one to visitors.
     #[arg(long = "attribute", value_name = "[NAME=]COLUMN")]
     attributes: Vec<AttributeChoice>,
     /// Read the first row as data.
@@ -174,6 +178,14 @@ fn parse_shop(text: &str) -> Result<String, &'static str> {
         return Err("write a name of 1 to 64 bytes without a colon, such as outlet");
     }
     Ok(name.to_owned())
+}
+
+fn parse_attribute(text: &str) -> Result<String, &'static str> {
+    let name = normalize_text(text.trim().to_owned());
+    if !(1..=CATEGORY_BYTES_MAX).contains(&name.len()) || name.contains(char::is_control) {
+        return Err("write a name of 1 to 128 bytes, such as material");
+    }
+    Ok(name)
 }
 
 fn parse_source(text: &str) -> Result<String, &'static str> {

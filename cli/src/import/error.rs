@@ -29,6 +29,11 @@ pub(crate) enum ImportError {
         "the file lacks {missing} of the {available} available items, and may have ended early, so nothing was changed: export it again, or add --hide-at-most {missing} if it is whole"
     )]
     TooManyMissing { missing: u64, available: u64 },
+    #[error(
+        "no item was stored, because the file's new attributes can't be kept private: {}. Name those that visitors may see with --public",
+        describe_cause(.0)
+    )]
+    Unprotected(#[source] Box<Self>),
     #[error("--home {home} can't be used: {reason}")]
     UnusableHome { home: String, reason: String },
     #[error("{0}{advice}", advice = advise_on(.0))]
@@ -76,6 +81,14 @@ impl ImportError {
 
     pub(super) fn file_error<E: std::fmt::Display>(file: &Path) -> impl FnOnce(E) -> Self {
         move |error| Self::File { file: file.to_owned(), problem: error.to_string() }
+    }
+}
+
+/// Leaves the general advice out where the cluster has given its own.
+fn describe_cause(error: &ImportError) -> String {
+    match error {
+        ImportError::Client(error) if error.kind() == ErrorKind::Invalid => error.to_string(),
+        _ => error.to_string(),
     }
 }
 

@@ -1,4 +1,4 @@
-//! The changes that a file implies for the items that it does not give: private ones, and `--hide-missing`.
+//! The changes that `--hide-missing` implies for the items that a file lacks.
 
 use bailiwick_import::{ItemFile, VariantIndex};
 use bailiwick_proto::v1;
@@ -76,27 +76,23 @@ pub(super) async fn release_moved_skus(
     patch_catalog(router, release).await
 }
 
-/// Hides the items that are no longer public. A full export also hides those of which it has neither the id nor a SKU.
-/// Returns their number.
-pub(super) async fn hide_items(
+/// Hides the items of which a full export has neither the id nor a SKU. Returns their number.
+pub(super) async fn hide_missing_items(
     router: &RetryingClient,
     file: &ItemFile,
     flags: &ItemArgs,
-    is_full_export: bool,
 ) -> Result<u64, ImportError> {
     let hide = |item: &v1::Item| {
-        let is_gone = file.restricted_ids().contains(&item.item)
-            || (is_full_export && is_covered(item, flags) && is_missing(item, file));
-        (is_gone && item.available != Some(false))
+        (is_covered(item, flags) && is_missing(item, file) && item.available != Some(false))
             .then(|| v1::PatchItemRequest { available: Some(false), ..Default::default() })
     };
     patch_catalog(router, hide).await
 }
 
 /// Sends the change that `choose` returns for each item of the catalog. Returns the number of changes.
-async fn patch_catalog(
+pub(super) async fn patch_catalog(
     router: &RetryingClient,
-    choose: impl Fn(&v1::Item) -> Option<v1::PatchItemRequest>,
+    mut choose: impl FnMut(&v1::Item) -> Option<v1::PatchItemRequest>,
 ) -> Result<u64, ImportError> {
     let mut changed = 0;
     let mut after = Some(String::new());

@@ -74,6 +74,7 @@ pub(super) fn row_to_patch(
         item: row.item,
         create: !file.is_partial(),
         available: row.is_listed.or(flags.hide_missing.then_some(true)),
+        hidden: row.is_hidden.then_some(true),
         title: Some(row.title).filter(|title| !title.is_empty()),
         description: fields.convert_text(Description, row.description),
         category: fields.convert_list(Category, row.category),

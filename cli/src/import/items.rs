@@ -11,10 +11,12 @@ use super::args::ItemArgs;
 use super::batches::{BatchSender, BatchSink, break_on_error, find_file_line};
 use super::call_size::CallSize;
 use super::dev_variants;
+use super::drafts::Drafts;
 use super::error::ImportError;
-use super::full_export::{check_missing_share, hide_items, release_moved_skus};
+use super::full_export::{check_missing_share, hide_missing_items, release_moved_skus};
 use super::item_patch::row_to_patch;
 use super::output::{FileRow, ImportOutcome, ImportOutput};
+use super::private_attributes::{FileAttributes, publish_attributes};
 use super::progress::{create_bar, with_spinner};
 use super::renames::Renames;
 use super::retrying_client::{ClusterClients, RetryingClient};
@@ -104,39 +106,64 @@ pub(super) fn import_items(
         return Err(ImportError::NoTitles);
     }
     output.show_interpretation(&args.file, &file.interpretation())?;
+    let mut attributes = FileAttributes::default();
+    let mut drafts = Drafts::default();
+    let mut summary = visit_items(&file, flags, |row| {
+        if clients.is_none() {
+            output.show_row(FileRow::Item(&row))?;
+        }
+        let is_published = row.is_published;
+        let patch = row_to_patch(row, &file, flags);
+        attributes.add_item(&patch, &file, flags);
+        drafts.add_item(&patch, is_published);
+        Ok(())
+    })?;
     let Some(clients) = clients else {
-        let summary = visit_items(&file, flags, |row| Ok(output.show_row(FileRow::Item(&row))?))?;
+        summary.notes.extend(attributes.to_notes(flags));
         return output.show_summary(&summary, ImportOutcome::DryRun { linked_ids: None });
     };
+
     let mut variants = dev_variants::load_variants(args)?;
     let bar = create_bar(file.row_count(), args);
     let prepare = async {
         if flags.hide_missing {
             check_missing_share(&clients.first, &file, flags).await?;
         }
+        attributes.protect_new(&clients.first).await?;
         let mut sink = ItemSink::new(clients.first, bar.clone(), flags.replace);
         if flags.hide_missing || flags.replace {
             sink.renames = Renames::update(&sink.router, &file, flags).await?;
         }
+        drafts.unpublish_stored(&sink.router, &file, flags).await?;
         if flags.hide_missing {
             release_moved_skus(&sink.router, &file, flags).await?;
         }
         Ok(sink)
     };
     let mut sender = BatchSender::start(prepare, args)?;
-    let mut summary =
-        visit_items(&file, flags, |row| sender.add_row(row.line, row_to_patch(row, &file, flags)))?;
-    let mut hidden = None;
-    // A file of which the catalog took nothing is the wrong file.
+    let mut summary = visit_items(&file, flags, |row| {
+        let line = row.line;
+        let date = drafts.choose_date(&row, &file, flags);
+        let mut patch = row_to_patch(row, &file, flags);
+        patch.published_at = date.or(patch.published_at);
+        attributes.drop_unprotected(&mut patch);
+        sender.add_row(line, patch)
+    })?;
+
+    let mut hidden = (!file.restricted_ids().is_empty()).then_some(drafts.withdrawn_count);
     let sink = sender.finish_with(async |sink| {
-        let is_full_export = flags.hide_missing && sink.upserted > 0;
-        if is_full_export || !file.restricted_ids().is_empty() {
-            hidden = Some(hide_items(&sink.router, &file, flags, is_full_export).await?);
+        // A file of which the catalog took nothing is the wrong file.
+        if sink.upserted == 0 {
+            return Ok(());
         }
-        Ok(())
+        if flags.hide_missing {
+            *hidden.get_or_insert(0) += hide_missing_items(&sink.router, &file, flags).await?;
+        }
+        publish_attributes(&sink.router, flags).await
     })?;
     bar.finish_and_clear();
     summary.reported.add_report(sink.refused);
+    summary.notes.extend(attributes.to_notes(flags));
     summary.notes.extend(sink.renames.notes);
     summary.notes.extend(sink.warnings.to_sentences());
     if !file.is_partial() {

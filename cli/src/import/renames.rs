@@ -9,6 +9,7 @@ use bailiwick_proto::validate::mark_present;
 use http::Method;
 
 use super::args::ItemArgs;
+use super::drafts::DRAFT_DATE;
 use super::error::ImportError;
 use super::full_export::is_covered;
 use super::items::ITEMS_PATH;
@@ -32,6 +33,7 @@ impl Renames {
     ) -> Result<Self, ImportError> {
         let mut renames = Self::default();
         let mut stored_ids = BTreeSet::new();
+        let mut hidden_ids = BTreeSet::new();
         let mut vanished = BTreeMap::new();
         let mut after = Some(String::new());
         while let Some(last) = after {
@@ -43,6 +45,7 @@ impl Renames {
                 if !item.former_ids.is_empty() {
                     renames.former_ids.insert(item.item.clone(), item.former_ids);
                 }
+                hidden_ids.extend((item.hidden == Some(true)).then(|| item.item.clone()));
                 stored_ids.insert(item.item);
             }
             after = page.next;
@@ -63,33 +66,40 @@ impl Renames {
         for (old, new) in found {
             let has_returned = renames.former_ids.get(&old).is_some_and(|ids| ids.contains(&new));
             if has_returned || !stored_ids.contains(&new) {
+                let new = v1::PatchItemRequest {
+                    hidden: hidden_ids.contains(&old).then_some(true),
+                    published_at: (!stored_ids.contains(&new)).then(|| DRAFT_DATE.to_owned()),
+                    item: new,
+                    ..Default::default()
+                };
                 renames.rename_item(router, old, new).await?;
             }
         }
         Ok(renames)
     }
 
-    /// Hides `old`, and makes it a former id of `new`. The new item stays hidden until the file's row arrives, so it is
-    /// never shown without the limits that it inherits.
+    /// Hides `old`, and makes it a former id of the item that `start` creates. That stays hidden until the file's row
+    /// arrives, so it is never shown without the limits that it inherits.
     async fn rename_item(
         &mut self,
         router: &RetryingClient,
         old: String,
-        new: String,
+        start: v1::PatchItemRequest,
     ) -> Result<(), ImportError> {
+        let new = start.item.clone();
         let mut ids_of_old = self.former_ids.remove(&old).unwrap_or_default();
         ids_of_old.retain(|id| *id != new);
         let mut ids_of_new = self.former_ids.remove(&new).unwrap_or_default();
         ids_of_new.push(old.clone());
-        let patch = |item: &str, former_ids| v1::PatchItemRequest {
-            item: item.to_owned(),
+        let patch = |start, former_ids| v1::PatchItemRequest {
             create: true,
             available: Some(false),
             former_ids: mark_present(former_ids),
-            ..Default::default()
+            ..start
         };
 
-        let patches = [patch(&old, ids_of_old), patch(&new, ids_of_new.clone())];
+        let of_old = v1::PatchItemRequest { item: old.clone(), ..Default::default() };
+        let patches = [patch(of_old, ids_of_old), patch(start, ids_of_new.clone())];
         let answer: v1::PutItemsResponse =
             router.send_lines(Method::PATCH, ITEMS_PATH, patches).await?;
         if let Some(refusal) = answer.errors.first() {

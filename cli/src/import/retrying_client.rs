@@ -143,6 +143,13 @@ impl RetryingClient {
         self.call_router(Method::GET, &path, JSON, Bytes::new()).await
     }
 
+    pub(super) async fn change_attributes(
+        &self,
+        request: &v1::ChangeAttributesRequest,
+    ) -> Result<v1::AttributeNames, ImportError> {
+        self.call_router(Method::PATCH, "/v1/attributes", JSON, encode_lines([request])?).await
+    }
+
     async fn call_router<A: DeserializeOwned>(
         &self,
         method: Method,

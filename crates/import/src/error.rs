@@ -114,6 +114,30 @@ pub enum ReadError {
         /// The column of people.
         column: String,
     },
+    /// A file of people was given as a catalog.
+    #[error(
+        "seems to list people, because of its column `{column}`, and any visitor can read the catalog: choose the file of items, or insist with --column title=NAME"
+    )]
+    PeopleAsItems {
+        /// The first personal column.
+        column: String,
+    },
+    /// Two columns of items fit one role, and their values differ.
+    #[error(
+        "has two columns that can be the {role}, and they differ: add --column '{role}={one}' or --column '{role}={other}'"
+    )]
+    AmbiguousRole {
+        role: &'static str,
+        /// The first column.
+        one: String,
+        /// Its rival.
+        other: String,
+    },
+    /// The name of a price suggests that visitors must not see it.
+    #[error(
+        "has a price that looks like a cost ({column}): name the column that visitors may see with --column {role}=NAME, or none with --column {role}="
+    )]
+    CostAsPrice { role: &'static str, column: String },
     /// The file does not show whether its dates start with the day.
     #[error(
         "has dates in `{column}` that can start with the day or the month, first in line {line}: add --dates day-first or --dates month-first"
@@ -150,6 +174,9 @@ impl ReadError {
             | Self::UnreadLimit { .. }
             | Self::OtherEncoding(_)
             | Self::EventsAsItems { .. }
+            | Self::PeopleAsItems { .. }
+            | Self::AmbiguousRole { .. }
+            | Self::CostAsPrice { .. }
             | Self::AmbiguousDates { .. }
             | Self::UnknownScale { .. } => true,
             Self::Open(_)

@@ -4,7 +4,15 @@ const MATCHES_MAX = 8;
 const SEARCHED_ITEMS_MAX = 20_000;
 
 export const nameProduct = (product) => product.title || product.item;
-export const isHidden = (product) => Date.parse(product.expires_at) <= Date.now();
+
+/** Returns the reason why no row shows a product, or undefined. */
+export function describeState({ hidden, published_at, expires_at, available }) {
+  if (hidden) return "hidden";
+  if (Date.parse(published_at) > Date.now()) return "not published";
+  if (Date.parse(expires_at) <= Date.now()) return "ended";
+  if (available === false) return "not available";
+}
+
 const foldText = (text) => text.normalize("NFD").replace(/\p{M}/gu, "").toLowerCase();
 const toPath = (id) => `items/${encodeURIComponent(id)}`;
 
@@ -69,8 +77,7 @@ export class Catalog {
     throw new Error(namesakes.length ? `Several products are called “${text}”. Give the id.` : `The catalog has no product “${text}”.`);
   }
 
-  /** Hides by an end in the past. `available` belongs to the stock, whose next change would show the product again. */
   setHidden(id, hides) {
-    return this.#callApi("PATCH", toPath(id), { expires_at: hides ? "2000-01-01T00:00:00Z" : "" });
+    return this.#callApi("PATCH", toPath(id), { hidden: hides });
   }
 }

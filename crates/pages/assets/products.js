@@ -1,6 +1,6 @@
 // The page Products: the search, the chosen product, and the preview and the HTML of a row.
 
-import { Catalog, isHidden, nameProduct } from "./catalog.js";
+import { Catalog, describeState, nameProduct } from "./catalog.js";
 import { build, buildAction, copyField, find } from "./elements.js";
 import { KINDS_WITH_PRODUCT, RowEditor } from "./row-editor.js";
 
@@ -17,7 +17,7 @@ function formatPrice({ price, currency } = {}) {
 }
 
 function describeProduct(product) {
-  const state = isHidden(product) ? "hidden" : product.available === false && "not available";
+  const state = describeState(product);
   const facts = [product.item, product.category?.at(-1), formatPrice(product.attributes)].filter(Boolean).join(" · ");
   return build("small", "", facts, " ", state ? build("span", "state", state) : "");
 }
@@ -148,10 +148,8 @@ export class ProductsPage {
   }
 
   #buildHideButton(product) {
-    const [name, hides] = [nameProduct(product), !isHidden(product)];
+    const [name, hides] = [nameProduct(product), !product.hidden];
     return buildAction(hides ? "Hide" : "Show again", name, () => this.act(async () => {
-      const end = (await this.catalog.requireProduct(product.item)).expires_at;
-      if (Date.parse(end) > Date.now() && !confirm(`“${name}” ends on ${end.slice(0, 10)}. Hiding it drops that date. Go on?`)) return "";
       await this.catalog.setHidden(product.item, hides);
       await this.catalog.fetchProduct(product.item);
       return hides ? `“${name}” is hidden in all rows. Find it to show it again.` : `“${name}” is no longer hidden.`;

@@ -1,6 +1,7 @@
 // The page Shop. A PUT replaces the whole shop, so the edited fields are applied to the shop as it is now.
 
 const PATH = "/console/v1/shop";
+const ATTRIBUTES_PATH = "/console/v1/attributes";
 
 export function startShopForm(form, callRouter) {
   const output = form.querySelector("output");
@@ -8,28 +9,37 @@ export function startShopForm(form, callRouter) {
 
   const privateField = form.elements.private_attributes;
   const splitLines = (text) => text.split("\n").map((line) => line.trim()).filter(Boolean);
-  let firstItems;
+  let publicNames;
 
   /** A misspelled name hides nothing, so the page lists the names that stay public. */
   async function showPublicAttributes() {
-    firstItems ??= callRouter("/console/v1/items").then((text) => JSON.parse(text).items, () => []);
-    const parts = (await firstItems).flatMap((item) => [item, ...Object.values(item.sku_details)]);
-    const names = new Set(parts.flatMap(({ attributes }) => Object.keys(attributes)));
-    for (const name of splitLines(privateField.value)) names.delete(name);
-    form.querySelector("#public-attributes").textContent = names.size ? `Public attributes include: ${[...names].sort().join(", ")}. ` : "";
+    publicNames ??= callRouter(ATTRIBUTES_PATH).then((text) => JSON.parse(text).public_attributes, () => []);
+    const names = await publicNames;
+    const typed = splitLines(privateField.value.toLowerCase());
+    const left = names.filter((name) => !typed.includes(name.toLowerCase()));
+    form.querySelector("#public-attributes").textContent = left.length ? `Public attributes include: ${left.join(", ")}. ` : "";
   }
 
   async function saveShop() {
-    const shop = JSON.parse(await callRouter(PATH));
+    const { private_attributes: stored = [], ...shop } = JSON.parse(await callRouter(PATH));
+    // Only a name that was deleted in this form becomes public, whatever others have added since it was loaded.
+    const loaded = splitLines(privateField.defaultValue);
+    const typed = splitLines(privateField.value);
+    const added = typed.filter((name) => !loaded.includes(name));
+    const deleted = loaded.filter((name) => !typed.some((own) => own.toLowerCase() === name.toLowerCase()));
     // A PUT without the list keeps it, and needs no other domain.
-    delete shop.private_attributes;
+    if (added.length || deleted.length) shop.private_attributes = [...new Set([...stored, ...added])].filter((name) => !deleted.includes(name));
     const texts = (shop.texts[form.dataset.language] ??= {});
     const edits = new Map(listEdited().map((field) => [field, field.value]));
     for (const [field, value] of edits) {
-      if (field.name) shop[field.name] = field === privateField ? splitLines(value) : value;
-      else texts[field.dataset.key] = value;
+      if (!field.name) texts[field.dataset.key] = value;
+      else if (field !== privateField) shop[field.name] = value;
     }
-    await callRouter(PATH, shop, "PUT");
+    const { private_attributes: kept = [] } = JSON.parse(await callRouter(PATH, shop, "PUT"));
+    // No list removes the names that an import has added.
+    const publish = deleted.filter((name) => kept.includes(name));
+    if (publish.length) await callRouter(ATTRIBUTES_PATH, { publish }, "PATCH");
+    publicNames = undefined;
     for (const [field, value] of edits) field.defaultValue = value;
   }
 

@@ -16,7 +16,7 @@ const askBeforeLeaving = (event) => event.preventDefault();
 function listOptions(form) {
   return [...form.querySelectorAll("[name]")].flatMap(({ name, type, checked, value }) => {
     if (type === "checkbox") return checked ? [{ flag: name, ...(name === "attribute" && { value }) }] : [];
-    const values = (name === "kind" ? value.split(",") : [value]).map((text) => text.trim());
+    const values = (["kind", "public"].includes(name) ? value.split(",") : [value]).map((text) => text.trim());
     return values.filter(Boolean).map((text) => ({ flag: name, value: text }));
   });
 }

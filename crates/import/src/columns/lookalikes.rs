@@ -11,7 +11,7 @@ use crate::formats::{LIST_SEPARATOR, Table, UNREAD_RESTRICTION, list_names};
 use crate::values::age_limit::{USUAL_YEARS_MAX, is_age_label, parse_age_limit};
 use crate::values::number::parse_number;
 use crate::values::text::{fold_text, has_word, present_value};
-use crate::values::words::{RESTRICTED_STATES, parse_availability, parse_flag};
+use crate::values::words::{HIDING_STATES, RESTRICTED_STATES, parse_availability, parse_flag};
 use crate::{ReadError, ReadOptions};
 
 /// A kind of column that limits who is shown an item.
@@ -73,15 +73,19 @@ const OTHER_SUBJECTS: &str = "tax low max maximum group gruppe unit date at time
     order pack package per step increments photo picture size bestandteile altersgruppe";
 const PLACE_LIMIT_WORDS: &str = "restriction restrictions restricted blocked barred banned denied allowed licensed geoblock \
     geoblocking";
-/// The states of which one is enough to make a column doubtful.
-const HIDING_STATES: &str = "draft private archived unpublished hidden unlisted passwordprotected confidential membersonly \
-    staffonly";
 const SOLD_OUT_STATES: &str = "outofstock soldout";
 /// Words in the name of a flag whose yes limits an item.
 const CLOSING_WORDS: &str = "adult adults mature nsfw restricted restriction hidden unpublished inactive draft discontinued \
     offline gesperrt";
 /// Words in the name of a flag whose yes shows an item.
 const OPENING_WORDS: &str = "visible published active online sichtbar freigegeben";
+/// Names of flags that keep a record from the public, beside the states that do.
+const CLOSED_ACCESS: &str = "inviteonly invitationonly secret protected internal internalonly password passwordrequired \
+    requirespassword notlisted notpublic nonpublic";
+/// Names of flags that open a record to the public.
+const OPEN_ACCESS: &str = "listed public publiclylisted publiclyvisible";
+/// Words that add nothing to such a name, as in `is_private_event`.
+const FILLER_WORDS: &str = "is has flag item product event listing post video page";
 const NEGATIONS: &str = "no non not never without free safe nicht";
 const CODE_CHARS_MAX: usize = 2;
 
@@ -165,7 +169,27 @@ impl UnreadColumn<'_> {
         is_status.then_some(Available)
     }
 
+    /// Returns the rule of a column whose name alone says who may see a record, such as `listed` or `access.password`.
+    fn find_access_rule(&self) -> Option<DoubtRule> {
+        if has_name_word(self.name, OTHER_SUBJECTS) {
+            return None;
+        }
+        let mut words = split_words(self.name.rsplit('.').next()?);
+        words.retain(|word| !has_word(FILLER_WORDS, word));
+        let name = words.concat();
+        if !self.has_only_flags() {
+            return name.ends_with("password").then_some(DoubtRule::AnyValue);
+        }
+        if has_word(HIDING_STATES, &name) || has_word(CLOSED_ACCESS, &name) {
+            return Some(DoubtRule::FlagOtherThan(false));
+        }
+        has_word(OPEN_ACCESS, &name).then_some(DoubtRule::FlagOtherThan(true))
+    }
+
     fn guess_role(&self) -> Option<ColumnRole> {
+        if self.find_access_rule().is_some() {
+            return Some(Available);
+        }
         let is_of_places = self.name.ends_with(UNREAD_RESTRICTION)
             || (has_name_word(self.name, PLACE_LIMIT_WORDS)
                 && self.values().any(is_list_of_countries));
@@ -209,6 +233,9 @@ impl UnreadColumn<'_> {
 
     /// Returns the rule that tells the harmless rows from the others. `None` if flags or codes leave that open.
     fn choose_rule(&self, role: ColumnRole) -> Option<DoubtRule> {
+        if let Some(rule) = self.find_access_rule() {
+            return Some(rule);
+        }
         match role {
             Stock => None,
             BarredIn => Some(DoubtRule::AnyValue),
@@ -305,7 +332,9 @@ impl ColumnMap {
             // Beside a column that is read, or one with words such as `private`, a mere name is no cause for doubt.
             let is_explained = is_read(role) || alike.iter().any(|it| it.has_telling_values(role));
             alike.retain(|own| {
-                own.has_telling_values(role) || (!is_explained && own.has_limit_values(role))
+                own.has_telling_values(role)
+                    || own.find_access_rule().is_some()
+                    || (!is_explained && own.has_limit_values(role))
             });
             for own in alike {
                 let advice = self.advise_on_limit(table, own, kind);
@@ -342,7 +371,11 @@ impl ColumnMap {
         }
 
         let has_flags = own.has_only_flags();
-        let role = if kind.role == MinAge && has_flags { Adult } else { kind.role };
+        let role = match own.find_access_rule() {
+            Some(DoubtRule::AnyValue | DoubtRule::FlagOtherThan(false)) => Restricted,
+            _ if kind.role == MinAge && has_flags => Adult,
+            _ => kind.role,
+        };
         let mut advice = format!("read it with{}", list_flags(role, Some(own.column)));
         if role == Available && has_flags {
             advice += &format!(" (or --column 'hidden={}' if yes hides the item)", own.name);

@@ -51,10 +51,15 @@ const PROPOSED_ROLES: &[ColumnRole] = {
         Image,
         Link,
         PublishedAt,
+        ExpiresAt,
         Time,
         Rating,
     ]
 };
+
+/// The names that are proposed as the end of an item. Most are too vague to be read as one unasked.
+const END_NAMES: &[NamePattern] =
+    &[NamePattern::Exact("expiresat expirationdate expirydate end ends endsat enddate endtime")];
 
 /// The way in which a file is read, for the user to check.
 #[derive(Debug, Clone)]
@@ -280,6 +285,7 @@ impl ColumnMap {
             if self.0.contains_key(role) || !PROPOSED_ROLES.contains(role) {
                 continue;
             }
+            let patterns = if *role == ColumnRole::ExpiresAt { END_NAMES } else { patterns };
             let fitting =
                 nested.iter().filter(|(column, _)| has_fitting_values(table, *column, *role));
             let ranked = fitting.filter_map(|(column, name)| {
@@ -387,7 +393,7 @@ pub(crate) fn has_fitting_values(table: &Table, column: usize, role: ColumnRole)
     let is_fit = |value: &&str| match role {
         ColumnRole::Kind => kind::parse_action(value).is_some(),
         ColumnRole::Rating => number::parse_rating(value).is_some(),
-        ColumnRole::Time => time::is_time(value),
+        ColumnRole::Time | ColumnRole::ExpiresAt => time::is_time(value),
         ColumnRole::PublishedAt => time::is_time(value) || time::parse_year(value).is_some(),
         ColumnRole::MinAge => age_limit::parse_age_limit(value)
             .is_some_and(|years| years <= age_limit::USUAL_YEARS_MAX),

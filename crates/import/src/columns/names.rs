@@ -14,7 +14,7 @@ use crate::values::text::{fold_text, has_word};
 const TYPE_SUFFIXES: &str = "token float token_seq float_seq";
 const OTHER_SORTS: &str = "user customer member subscriber kunde kunden benutzer order interaction ranking feedback comment";
 /// The fields by which an object is named or found.
-const NAMING_FIELDS: &str = "label name title id code url src href path";
+const NAMING_FIELDS: &str = "label name title id code url src href path utc";
 /// The longest name that is looked up.
 const NAME_BYTES_MAX: usize = 200;
 
@@ -60,6 +60,7 @@ impl ColumnName {
             .map(str::to_owned)
             .collect();
         forms.extend(bare);
+        forms.retain(|form| !form.is_empty());
         forms.dedup();
         let english = if is_item {
             forms.iter().find_map(|form| find_translation(form, content))

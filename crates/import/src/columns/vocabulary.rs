@@ -412,8 +412,7 @@ pub(super) const ITEM_NAMES: Vocabulary = &[
         &[
             Exact(SALE_PRICES),
             Exact(
-                "variantprice price sellingprice regularprice pricevat pricegross pricetaxincluded pricetaxexcluded \
-       ",
+                "variantprice price sellingprice regularprice pricevat pricegross pricetaxincluded pricetaxexcluded",
             ),
         ],
     ),

@@ -6,6 +6,7 @@ use super::UNREAD_RESTRICTION;
 use super::nested::{DEPTH_MAX, NestedValue};
 use crate::columns::fold_name;
 use crate::values::text::has_word;
+use crate::values::words::parse_flag;
 
 /// The elements that hold a name and a value.
 const PARAMETERS: &str =
@@ -115,12 +116,16 @@ pub(super) fn name_listed_parameters(fields: &mut [(String, NestedValue)]) {
             let Some(key) = read_field(entry, "name key attributecode").map(str::to_owned) else {
                 continue;
             };
+            let is_shown =
+                read_field(entry, "visible isvisible").filter(|_| list_name == "attributes");
+            let mark = is_shown.map(|flag| format!("{}:{key}", parse_flag(flag) == Some(true)));
             if let NestedValue::Object(parts) = entry
                 && let Some(at) =
                     parts.iter().position(|(name, _)| has_word("value values option options", name))
             {
                 let (_, value) = parts.swap_remove(at);
                 *parts = vec![(key, value)];
+                parts.extend(mark.map(|mark| ("$marks".to_owned(), NestedValue::Text(mark))));
             }
         }
         if list_name != "attributes" {

@@ -220,9 +220,9 @@ fn parse_fields(bytes: &[u8]) -> Result<JsonFields, &'static str> {
     match parse_value(text, 0) {
         Ok(NestedValue::Object(mut fields)) => {
             if LISTING_FIELDS.iter().all(|name| find_field(&fields, name).is_some()) {
-                // Each SKU would be several columns.
-                fields
-                    .retain(|(name, _)| !has_word("attributes skus sku_details former_ids", name));
+                // These are read from the whole record. Each SKU would be several columns.
+                let whole = "attributes public_attributes skus sku_details former_ids hidden";
+                fields.retain(|(name, _)| !has_word(whole, name));
                 fields.push((LISTING_COLUMN.to_owned(), NestedValue::Text(text.to_owned())));
             } else if EXPORT_FIELDS.iter().all(|name| find_field(&fields, name).is_some()) {
                 fields.push((EXPORT_COLUMN.to_owned(), NestedValue::Text(text.to_owned())));

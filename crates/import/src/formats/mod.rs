@@ -37,6 +37,8 @@ use crate::{ReadError, ReadOptions, ReadProgress};
 pub(crate) const LIST_SEPARATOR: char = '\u{1f}';
 /// The column with the whole JSON of an item as `GET /v1/items` writes it.
 pub(crate) const LISTING_COLUMN: &str = "$json";
+/// The column that says which of a list of attributes a shop shows, as in `false:Margin`.
+pub(crate) const MARKS_COLUMN: &str = "attributes.$marks";
 /// The column with the whole JSON of a line of `bailiwick export events`.
 pub(crate) const EXPORT_COLUMN: &str = "$export";
 /// The column of the restrictions of Media RSS that are not understood.

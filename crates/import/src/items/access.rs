@@ -24,10 +24,10 @@ impl ItemLayout {
         if self.is_restricted(cells) {
             return None;
         }
-        let is_hidden = match self.read_publication(cells, true) {
-            Ok(is_published) => is_published == Some(false),
-            Err(problem) => return Some(problem),
-        };
+        if let Err(problem) = self.read_publication(cells, true) {
+            return Some(problem);
+        }
+        let is_hidden = self.read_status(cells, true) == Some(false);
         let mut columns = self.doubtful_columns.iter();
         columns.find(|own| own.is_doubtful(cells, min_age, is_hidden)).map(|it| it.question.clone())
     }

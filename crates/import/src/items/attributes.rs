@@ -84,7 +84,7 @@ pub(super) fn find_attribute_columns(
         let names = found.iter().filter(|it| it.has_numbers == has_numbers);
         let names = list_names(names.map(|it| it.name.as_str()), count_max);
         if !names.is_empty() {
-            notes.push(format!("These attributes are public, and hold {sort}: {names}"));
+            notes.push(format!("These attributes hold {sort}: {names}"));
         }
     }
     Ok(found)

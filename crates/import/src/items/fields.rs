@@ -18,7 +18,9 @@ use crate::formats::{LIST_SEPARATOR, RowCells};
 use crate::values::age_limit::{is_age_label, parse_age_limit};
 use crate::values::id::{IdParser, unwrap_id};
 use crate::values::number::parse_number;
-use crate::values::text::{fold_text, has_word, present_value, to_plain_line, to_plain_text};
+use crate::values::text::{
+    fold_text, has_word, is_email_address, present_value, to_plain_line, to_plain_text,
+};
 use crate::values::time::{parse_time, parse_year};
 use crate::values::words::{parse_flag, parse_language};
 
@@ -124,6 +126,7 @@ impl ItemLayout {
             skus,
             has_title,
             is_grouped: group.is_some(),
+            is_published: self.read_status(cells, group.is_some()),
             tracking: self.read_product_tracking(cells),
             image,
             limits: self.read_limits(cells),
@@ -240,7 +243,7 @@ impl ItemLayout {
                     .any(|role| self.columns.columns_of(*role).contains(&column))
             };
             let Some(name) = name.strip_prefix(ATTRIBUTE_PREFIX) else { continue };
-            if is_offer() {
+            if is_offer() || self.marks == Some(column) {
                 continue;
             }
             let name = name.trim_start_matches("param.").to_owned();
@@ -320,6 +323,8 @@ impl ItemLayout {
             description: description.map(|text| to_plain_line(&text, DESCRIPTION_BYTES_MAX)),
             available: is_listed != Some(false),
             is_listed,
+            is_published: if facts.is_grouped { group.is_published } else { facts.is_published },
+            is_hidden: false,
             skus: BTreeMap::new(),
             former_ids: Vec::new(),
             min_age: group.limits.min_age,
@@ -344,10 +349,8 @@ impl ItemLayout {
 
 /// Returns the name in `jo@example.org (Jo Doe)`, as RSS writes an author, and in `Jo Doe <jo@example.org>`.
 fn strip_addresses(text: &str) -> String {
-    let is_address = |word: &&str| {
-        word.split_once('@').is_some_and(|(name, host)| !name.is_empty() && host.contains('.'))
-    };
-    let (addresses, words): (Vec<_>, Vec<_>) = text.split_whitespace().partition(is_address);
+    let (addresses, words): (Vec<_>, Vec<_>) =
+        text.split_whitespace().partition(|word| is_email_address(word));
     if addresses.is_empty() {
         return text.to_owned();
     }

@@ -9,11 +9,12 @@ use super::attributes::{AttributeColumn, find_attribute_columns};
 use super::children::ChildIndex;
 use super::options::{OptionColumns, find_option_columns};
 use super::prices::{DecimalSigns, list_sale_times};
+use super::questions::{check_people, check_rival_columns};
 use super::sorts::RecordSorts;
 use super::stock::StockLayout;
 use crate::ColumnRole::{self, *};
 use crate::columns::{ColumnMap, DoubtfulColumn, FileContent, translate_item_name};
-use crate::formats::{ColumnNaming, LISTING_COLUMN, Table};
+use crate::formats::{ColumnNaming, LISTING_COLUMN, MARKS_COLUMN, Table};
 use crate::values::date_survey::{DateSurvey, TimeRules};
 use crate::values::id::IdParser;
 use crate::values::text::{fold_text, has_word};
@@ -49,6 +50,8 @@ pub(super) struct ItemLayout {
     pub(super) price_divisor: Option<usize>,
     /// The column with the whole record of an item that a cluster has listed.
     pub(super) listing: Option<usize>,
+    /// The column that says which of a list of attributes the shop shows.
+    pub(super) marks: Option<usize>,
     /// Whether commas divide the categories under any name, as in WooCommerce's files.
     pub(super) has_category_lists: bool,
     pub(super) decimal_signs: DecimalSigns,
@@ -83,6 +86,10 @@ impl ItemLayout {
                 column: as_events.name_of(&table, Person).to_owned(),
             });
         }
+        if !sorts.is_mixed {
+            check_people(&table, &columns, options)?;
+        }
+        check_rival_columns(&table, &columns, options)?;
         let is_partial = !(is_chosen(Title)
             || [Title, Category, Vector].iter().any(|role| columns.has_role(*role)));
         if is_partial
@@ -123,6 +130,7 @@ impl ItemLayout {
             group_ids: IdParser::new(&table, &columns, Group, false),
             sku_ids: IdParser::new(&table, &columns, Sku, false),
             listing: table.names.iter().position(|name| name == LISTING_COLUMN),
+            marks: table.names.iter().position(|name| name == MARKS_COLUMN),
             price_divisor: locate("pricedivisor"),
             has_category_lists: locate("visibilityincatalog").is_some(),
             decimal_signs: DecimalSigns::new(&table, &columns),

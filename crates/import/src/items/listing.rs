@@ -21,6 +21,10 @@ struct ListedItem {
     sku_details: BTreeMap<String, ListedSku>,
     #[serde(default)]
     former_ids: Vec<String>,
+    published_at: Option<String>,
+    hidden: Option<bool>,
+    /// Only an export has this list.
+    public_attributes: Option<Vec<String>>,
 }
 
 #[derive(Default, Deserialize)]
@@ -28,6 +32,18 @@ struct ListedSku {
     available: Option<bool>,
     #[serde(default)]
     attributes: BTreeMap<String, Option<ItemValue>>,
+}
+
+/// Returns the attributes of an exported record, each with whether visitors saw it.
+pub(super) fn read_marks(record: &str) -> Vec<(String, bool)> {
+    let Ok(ListedItem { attributes, sku_details, public_attributes: Some(public), .. }) =
+        serde_json::from_str(record)
+    else {
+        return Vec::new();
+    };
+    let of_skus = sku_details.into_values().flat_map(|sku| sku.attributes);
+    let names = attributes.into_iter().chain(of_skus).map(|(name, _)| name);
+    names.map(|name| (name.clone(), public.contains(&name))).collect()
 }
 
 /// Gives an item the fields of its record, which is in JSON.
@@ -43,6 +59,9 @@ pub(super) fn restore_fields(item: ItemRow, record: &str) -> Result<ItemRow, Str
         skus,
         mut sku_details,
         former_ids,
+        published_at,
+        hidden,
+        public_attributes: _,
     } = serde_json::from_str(record)
         .map_err(|_| "not an item as GET /v1/items writes it; check its attributes and SKUs")?;
     let skus = skus.into_iter().map(|sku| {
@@ -60,6 +79,10 @@ pub(super) fn restore_fields(item: ItemRow, record: &str) -> Result<ItemRow, Str
         attributes,
         skus: skus.collect(),
         former_ids,
+        is_hidden: hidden == Some(true),
+        // A draft has a time of publication that never comes.
+        is_published: Some(true),
+        published_at: item.published_at.clone().or(published_at),
         ..item
     })
 }

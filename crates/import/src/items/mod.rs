@@ -11,7 +11,9 @@ mod offers;
 mod options;
 mod plausibility;
 mod prices;
+mod questions;
 mod series;
+mod shown;
 mod sorts;
 mod stock;
 mod variants;
@@ -30,6 +32,7 @@ use self::layout::ItemLayout;
 use self::options::OptionColumns;
 use self::plausibility::CatalogSurvey;
 use self::series::SeriesIndex;
+use self::shown::AttributeMarks;
 use self::variants::{ProductGroups, RowFacts};
 use crate::ColumnRole::{self, *};
 use crate::columns::UNREAD_NOTE;
@@ -58,6 +61,12 @@ pub struct ItemRow {
     /// does not say.
     #[serde(skip)]
     pub is_listed: Option<bool>,
+    /// False for a draft or another item without a public page, which a sold-out one has. `None` if the file does not say.
+    #[serde(skip)]
+    pub is_published: Option<bool>,
+    /// Whether staff have hidden the item. Only an export of the catalog says so.
+    #[serde(skip)]
+    pub is_hidden: bool,
     /// The SKUs.
     #[serde(serialize_with = "write_keys")]
     pub skus: BTreeMap<String, SkuRow>,
@@ -135,6 +144,7 @@ pub struct ItemFile {
     unread_ids: BTreeSet<String>,
     /// The ids of the products of which the public may see no row, or whose limits are in doubt.
     restricted_ids: BTreeSet<String>,
+    marks: AttributeMarks,
     has_broken_end: bool,
     row_count: u64,
     notes: Vec<String>,
@@ -155,6 +165,7 @@ impl ItemFile {
         let mut restricted_ids = BTreeSet::new();
         let mut public_groups = BTreeSet::new();
         let mut series = SeriesIndex::default();
+        let mut marks = AttributeMarks::default();
         let mut has_broken_end = false;
         notes.extend(layout.table.scan_rows(&mut |_, cells| {
             row_count += 1;
@@ -176,6 +187,7 @@ impl ItemFile {
                 } else if facts.is_grouped {
                     public_groups.insert(facts.id.clone());
                 }
+                marks.add_row(&layout, cells);
                 series.add_row(&layout, &facts.id, cells);
                 groups.add_row(facts);
             }
@@ -202,6 +214,7 @@ impl ItemFile {
             groups,
             unread_ids: ids,
             restricted_ids,
+            marks,
             has_broken_end,
             row_count,
             notes,
@@ -220,9 +233,7 @@ impl ItemFile {
                 || options.contains(&name)
         });
         if found.notes.last().is_some_and(|note| note.starts_with(UNREAD_NOTE)) {
-            found
-                .notes
-                .push("--attribute COLUMN keeps one of these, for filters and cards.".into());
+            found.notes.push("--attribute COLUMN keeps one of these as an attribute.".into());
         }
         found
     }
@@ -241,6 +252,11 @@ impl ItemFile {
     /// Returns whether the file has no titles, and only changes items, as a list of prices does.
     pub fn is_partial(&self) -> bool {
         self.layout.is_partial
+    }
+
+    /// Returns whether an attribute is meant for visitors: the file marks it as shown, or has no mark and cards show it.
+    pub fn is_shown(&self, attribute: &str) -> bool {
+        self.marks.is_shown(attribute)
     }
 
     /// Returns whether any row has this id or SKU.

@@ -7,12 +7,15 @@ use crate::ColumnRole::*;
 use crate::columns::{COLORS, SIZES, translate_item_name};
 use crate::formats::{LIST_SEPARATOR, Table};
 use crate::values::text::{has_word, present_value, to_plain_text};
+use crate::values::words::parse_flag;
 
 /// The columns of one or more options.
 #[derive(Clone, Copy)]
 pub(super) enum OptionColumns {
     /// `Option1 Name` and `Option1 Value`. In Shopify's JSON, the name has a `place` in a list.
     Pair { name: usize, place: usize, value: usize },
+    /// WooCommerce: `Attribute 1 name`, `Attribute 1 value(s)` and `Attribute 1 visible`. Shoppers need not see these.
+    Attribute { name: usize, value: usize, visible: Option<usize> },
     /// BigCommerce: `Type=Rectangle|Name=Size|Value=S`.
     Labeled(usize),
     /// Magento: `size=S,color=Red`, among other settings.
@@ -36,7 +39,12 @@ pub(super) fn find_option_columns(table: &Table) -> Vec<OptionColumns> {
             let stem = own
                 .strip_suffix("value")
                 .filter(|stem| stem.starts_with("option") || stem.starts_with("attribute"))?;
-            Some(OptionColumns::Pair { name: locate(&format!("{stem}name"))?, place: 0, value })
+            let name = locate(&format!("{stem}name"))?;
+            Some(if stem.starts_with("option") {
+                OptionColumns::Pair { name, place: 0, value }
+            } else {
+                OptionColumns::Attribute { name, value, visible: locate(&format!("{stem}visible")) }
+            })
         }
     };
     names.iter().enumerate().filter_map(find).collect()
@@ -63,11 +71,14 @@ fn split_positioned(text: &str) -> impl Iterator<Item = &str> {
 }
 
 impl OptionColumns {
-    pub(super) fn list_columns(&self) -> [usize; 2] {
+    pub(super) fn list_columns(&self) -> Vec<usize> {
         match *self {
-            Self::Pair { name, value, .. } => [name, value],
-            Self::Lists { names, values } => [names, values],
-            Self::Labeled(column) | Self::Settings(column) => [column; 2],
+            Self::Pair { name, value, .. } => vec![name, value],
+            Self::Attribute { name, value, visible } => {
+                [name, value].into_iter().chain(visible).collect()
+            }
+            Self::Lists { names, values } => vec![names, values],
+            Self::Labeled(column) | Self::Settings(column) => vec![column],
         }
     }
 
@@ -78,6 +89,7 @@ impl OptionColumns {
             Self::Pair { name, place, value } => {
                 vec![(cell(name).split(LIST_SEPARATOR).nth(place).unwrap_or_default(), cell(value))]
             }
+            Self::Attribute { name, value, .. } => vec![(cell(name), cell(value))],
             Self::Labeled(column) => {
                 let pairs = cell(column).split("Name=").skip(1).filter_map(|named| {
                     let (name, value) = named.split_once("|Value=")?;
@@ -96,6 +108,24 @@ impl OptionColumns {
 }
 
 impl ItemLayout {
+    /// Returns the options of which a row tells whether shoppers see them. They see those by which they choose a variant.
+    pub(super) fn read_option_marks(&self, cells: &StringRecord) -> Vec<(String, bool)> {
+        let mut marks = Vec::new();
+        for option in &self.options {
+            let is_shown = match option {
+                OptionColumns::Attribute { visible, .. } => {
+                    let flag = visible.and_then(|column| present_value(cells.get(column)?));
+                    let Some(flag) = flag else { continue };
+                    parse_flag(flag) == Some(true)
+                }
+                _ => true,
+            };
+            let pairs = option.read_pairs(cells).into_iter();
+            marks.extend(pairs.map(|(name, _)| (name_option(name), is_shown)));
+        }
+        marks
+    }
+
     pub(super) fn read_options(&self, cells: &StringRecord) -> Vec<(String, String)> {
         let by_role = [Size, Color]
             .into_iter()

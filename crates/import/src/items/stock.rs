@@ -6,15 +6,17 @@ use super::variants::{Offer, StockTracking};
 use super::{ItemLayout, ItemRow};
 
 use crate::ColumnRole::{self, *};
-use crate::columns::{ColumnMap, translate_item_name, translate_leaf};
+use crate::columns::{ColumnMap, translate_availability, translate_item_name, translate_leaf};
 use crate::formats::{LIST_SEPARATOR, Table};
 use crate::values::number::{is_positive_count, parse_number};
 use crate::values::text::{fold_text, has_word, present_value};
-use crate::values::words::{parse_availability, parse_flag};
+use crate::values::words::{HIDING_STATES, OFF_SALE, parse_availability, parse_flag};
 use crate::{ReadOptions, RowReport};
 
 /// Names of a shop's own verdict on the stock.
 const VERDICTS: &str = "instock isinstock stockstatus";
+/// Names of columns that tell whether a product can be bought, and not whether it has a page.
+const SALE_NAMES: &str = "available isavailable availableforsale availablefororder allowpurchases soldout outofstock discontinued";
 /// The name that stands for a count of pieces, or for a flag.
 const COUNT_OR_FLAG: &str = "available";
 /// Names of columns that are blank if the shop does not count the stock.
@@ -122,6 +124,15 @@ fn parse_stock(text: &str) -> Option<bool> {
     is_positive_count(text).or_else(|| parse_availability(text))
 }
 
+/// Parses a value in a column of states. Returns `None` if it is not understood.
+fn is_shown_status(text: &str, column: &str) -> Option<bool> {
+    // Magento and EC-CUBE write 2 for a product that is switched off. EC-CUBE's 3 is discontinued.
+    let leaf = translate_leaf(column);
+    let is_off = parse_number(text).is_some_and(|code| code > 1.0)
+        && (leaf == "productonline" || leaf.ends_with("status"));
+    Some(parse_availability(text)? && !is_off)
+}
+
 fn describe_problem(column: &str) -> String {
     format!("`{column}` is not understood; write true or false")
 }
@@ -198,12 +209,7 @@ impl ItemLayout {
             if self.stock.is_verdict(name) || (is_variant && has_no_page) {
                 continue;
             }
-            // Magento and EC-CUBE write 2 for a product that is switched off. EC-CUBE's 3 is discontinued.
-            let leaf = translate_leaf(name);
-            let is_off = parse_number(text).is_some_and(|code| code > 1.0)
-                && (leaf == "productonline" || leaf.ends_with("status"));
-            verdicts
-                .push(parse_availability(text).ok_or_else(|| describe_problem(name))? && !is_off);
+            verdicts.push(is_shown_status(text, name).ok_or_else(|| describe_problem(name))?);
         }
         if let Some(column) = self.stock.publication_time {
             verdicts.push(cells.get(column).and_then(present_value).is_some());
@@ -214,6 +220,37 @@ impl ItemLayout {
             }
         }
         Ok(verdicts.into_iter().min())
+    }
+
+    /// Returns whether a row has a public page, which a draft lacks. A product that is only off sale keeps its page.
+    pub(super) fn read_status(&self, cells: &StringRecord, is_variant: bool) -> Option<bool> {
+        let mut verdicts = Vec::new();
+        for role in [Available, Hidden] {
+            for (text, name) in self.read_named_values(cells, role) {
+                let word = fold_text(translate_availability(text));
+                let is_of_sale =
+                    self.stock.is_verdict(name) || has_word(SALE_NAMES, &translate_leaf(name));
+                let is_open = if role == Hidden {
+                    text.split(LIST_SEPARATOR).all(|flag| parse_flag(flag) == Some(false))
+                } else {
+                    is_shown_status(text, name) == Some(true)
+                        || has_word(OFF_SALE, &word)
+                        || (is_variant && word == "notvisibleindividually")
+                };
+                if !is_of_sale {
+                    verdicts.push(is_open);
+                } else if has_word(HIDING_STATES, &word) {
+                    verdicts.push(false);
+                }
+            }
+        }
+        if let Some(column) = self.stock.publication_time {
+            verdicts.push(cells.get(column).and_then(present_value).is_some());
+        }
+        if self.columns.has_role(Restricted) {
+            verdicts.push(!self.is_restricted(cells));
+        }
+        verdicts.into_iter().min()
     }
 
     /// Joins an item's stock with its publication. Stock alone publishes no product with SKUs, which may be a draft.

@@ -41,6 +41,8 @@ pub(super) struct RowFacts {
     pub(super) is_variant: bool,
     /// Whether the row is one size of a product that need not have a row of its own.
     pub(super) is_grouped: bool,
+    /// False for a draft. `None` if the row does not say.
+    pub(super) is_published: Option<bool>,
     /// Whose stock counts, if the row says so.
     pub(super) tracking: Option<StockTracking>,
     pub(super) image: Option<String>,
@@ -99,6 +101,8 @@ pub(super) struct ProductGroup {
     /// The first row with a title, or else the first row.
     pub(super) main_row: u64,
     has_title: bool,
+    /// Whether any row is published. It counts for a product without a row of its own.
+    pub(super) is_published: Option<bool>,
     tracking: Option<StockTracking>,
     pub(super) image: Option<String>,
     pub(super) limits: ItemLimits,
@@ -198,6 +202,7 @@ impl ProductGroups {
             group.has_title = true;
             group.image = row.image.clone().or(group.image.take());
         }
+        group.is_published = group.is_published.max(row.is_published);
         group.tracking = group.tracking.or(row.tracking);
         group.image = group.image.take().or(row.image);
         group.limits.add_limits(row.limits);

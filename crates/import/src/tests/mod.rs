@@ -13,6 +13,7 @@ mod nested_items;
 #[cfg(feature = "parquet")]
 mod parquet_times;
 mod platforms;
+mod publication;
 mod purchases;
 mod returns;
 mod samples;

@@ -56,6 +56,13 @@ pub(crate) fn has_word(words: &str, word: &str) -> bool {
     words.as_bytes().split(|byte| *byte == b' ').any(|known| known == word.as_bytes())
 }
 
+/// Returns whether a text is one e-mail address.
+pub(crate) fn is_email_address(text: &str) -> bool {
+    let has_parts =
+        text.split_once('@').is_some_and(|(name, host)| !name.is_empty() && host.contains('.'));
+    has_parts && !text.contains([' ', '/'])
+}
+
 /// Returns a cell without the blanks around it, or `None` if it has no value.
 pub(crate) fn present_value(cell: &str) -> Option<&str> {
     let cell = cell

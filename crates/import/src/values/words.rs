@@ -11,11 +11,16 @@ const SUM_WORDS: &str =
 const ON_OFFER: &str = "instock available availablefororder limitedavailability preorder backorder onbackorder active \
     enabled publish published public released live online visible catalog search catalogsearch both aktiv auflager \
     lieferbar sofortlieferbar verfugbar vorratig sichtbar enstock disponible disponibile actif activo opvoorraad";
-const OFF_OFFER: &str = "outofstock soldout unavailable notavailable discontinued draft archived unlisted inactive \
-    disabled unpublished private pending trash deleted offline hidden none notvisibleindividually inaktiv entwurf \
-    ausverkauft vergriffen nichtauflager nichtlieferbar nichtverfugbar nichtvorratig versteckt epuise rupturedestock \
-    protected passwordprotected restricted internal confidential members membersonly staffonly \
-    invisible autodraft expired blocked notstocked future scheduled indisponible inactif agotado nodisponible inactivo esaurito uitverkocht";
+/// The states of a product that can't be bought, but still has its page.
+pub(crate) const OFF_SALE: &str = "outofstock soldout unavailable notavailable discontinued notstocked ausverkauft vergriffen \
+    nichtauflager nichtlieferbar nichtverfugbar nichtvorratig epuise rupturedestock indisponible agotado nodisponible \
+    esaurito uitverkocht";
+const OFF_PAGE: &str = "draft archived unlisted inactive disabled unpublished private pending trash deleted offline hidden \
+    none notvisibleindividually inaktiv entwurf versteckt protected passwordprotected restricted internal confidential \
+    members membersonly staffonly invisible autodraft expired blocked future scheduled inactif inactivo";
+/// The states that keep a record from the public, whatever the name of their column.
+pub(crate) const HIDING_STATES: &str = "draft private archived unpublished hidden unlisted passwordprotected confidential \
+    membersonly staffonly";
 /// The states of a record that the public may not see.
 pub(crate) const RESTRICTED_STATES: &str = "private protected passwordprotected restricted internal confidential members \
     membersonly staffonly";
@@ -79,7 +84,11 @@ pub(crate) fn parse_flag(text: &str) -> Option<bool> {
 /// Parses a flag, a number of pieces, a word, or an address such as `https://schema.org/InStock`.
 pub(crate) fn parse_availability(text: &str) -> Option<bool> {
     let text = translate_availability(text);
-    let by_word = || choose_side(text.rsplit('/').next()?, ON_OFFER, OFF_OFFER);
+    let by_word = || {
+        let word = text.rsplit('/').next()?;
+        choose_side(word, ON_OFFER, OFF_SALE)
+            .or_else(|| has_word(OFF_PAGE, &fold_text(word)).then_some(false))
+    };
     parse_number(text).map(|pieces| pieces > 0.0).or_else(|| parse_flag(text)).or_else(by_word)
 }
 

@@ -30,7 +30,7 @@ fn render_private_attributes(shop: &v1::Shop) -> Markup {
             textarea name="private_attributes" rows="3" spellcheck="false" { (shop.private_attributes.join("\n")) }
         }
         small #public-attributes aria-live="polite" {}
-        small { "Staff, API keys and the filters of your rows still use them. All domains share this list." }
+        small { "Staff, API keys and the filters of your rows still use them. An import adds the new attributes of its file. Delete a name to show that attribute. All domains share this list." }
     }
 }
 

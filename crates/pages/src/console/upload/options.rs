@@ -40,6 +40,8 @@ const ORDER_FIELDS: &[OptionField] = &[
         input: Checkbox,
     },
 ];
+const PRODUCT_FIELDS: &[OptionField] =
+    &[OptionField { flag: "public", label: "Public attributes", input: Text("material, weight") }];
 const FILE_FIELDS: &[OptionField] = &[
     OptionField {
         flag: "dates",
@@ -59,7 +61,8 @@ fn find_label(flag: &str) -> Option<&'static str> {
     if flag == "attribute" {
         return Some("Attributes");
     }
-    let mut fields = BUYER_FIELDS.iter().chain(ORDER_FIELDS).chain(FILE_FIELDS);
+    let mut fields =
+        BUYER_FIELDS.iter().chain(ORDER_FIELDS).chain(PRODUCT_FIELDS).chain(FILE_FIELDS);
     fields.find(|field| field.flag == flag).map(|field| field.label)
 }
 
@@ -78,7 +81,7 @@ pub(super) fn render_options(kind: UploadKind) -> Markup {
         details {
             summary { "More options" }
             (render_fields(FILE_FIELDS))
-            @if has_orders { (render_fields(ORDER_FIELDS)) }
+            (render_fields(if has_orders { ORDER_FIELDS } else { PRODUCT_FIELDS }))
         }
     }
 }

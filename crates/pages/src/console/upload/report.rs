@@ -132,7 +132,7 @@ fn render_attributes(columns: &[ColumnSample]) -> Markup {
     html! { @if columns.iter().any(|column| column.is_attribute.is_some()) {
         details open[columns.iter().any(|column| column.is_attribute == Some(true))] {
             summary { "Attributes" }
-            small { "Rows can filter by these columns, and show them. Any visitor can read them." }
+            small { "Your rows can filter by these columns. Visitors see a new one only if you also list it under Public attributes." }
             .choices { @for (index, column) in columns.iter().enumerate() { label {
                 input type="checkbox" name="attribute" value=(index + 1) data-role={ "attribute-" (index + 1) }
                     checked[column.is_attribute == Some(true)];

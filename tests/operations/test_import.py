@@ -1,0 +1,74 @@
+"""An import with a feed's key publishes only what is meant for visitors."""
+
+import json
+
+from harness import call, eventually, require
+from test_serve import ServeStory, find_free_port
+
+PRODUCTS = """ID,SKU,Name,Published,Regular price,\
+Attribute 1 name,Attribute 1 value(s),Attribute 1 visible
+tee,tee-S,Tee,1,20,Margin,63%,0
+cap,cap-S,Cap,1,9,Material,Wool,1
+tent,tent-S,Secret Tent,-1,99,,,
+"""
+
+
+class Publication(ServeStory):
+    def open_with_feed(self):
+        self.start_serve("--location", "DE", "--port", find_free_port(8380))
+        self.key = self.run_command("key", "create", "shop", "--scope", "recommend items:write")
+        self.feed = self.run_command("key", "create", "feed", "--scope", "catalog:write")
+        self.visitor = eventually(lambda: self.mint_token("anna"))
+        eventually(lambda: call(f"{self.edge}/v1/items", token=self.feed)[0] == 200)
+
+    def import_items(self, text, *flags, code=0):
+        (file := self.root / "items").write_text(text)
+        access = ["--router", self.edge, "--token", self.feed]
+        return self.run_command("import", "items", file, *access, *flags, code=code)
+
+    def read_as_visitor(self, item):
+        """Returns an item's attributes, or `None` if it does not exist for a visitor."""
+        status, text = call(f"{self.edge}/v1/items/{item}", token=self.visitor)
+        return None if status == 404 else json.loads(text)["attributes"]
+
+    def read_as_staff(self, path):
+        return require(f"{self.edge}/v1/{path}", token=self.key)
+
+    def test_a_margin_stays_private_until_a_request_names_it(self):
+        self.open_with_feed()
+        self.assertIn("These attributes are private: margin.", self.import_items(PRODUCTS))
+        self.assertEqual(self.read_as_visitor("cap"), {"material": ["Wool"], "price": 9})
+        stale = {"name": "Velo", "private_attributes": ["Material"]}
+        require(f"{self.edge}/v1/shop", "PUT", stale, self.key)
+        for item, price in [("tee", 20), ("cap", 9)]:
+            self.assertEqual(self.read_as_visitor(item), {"price": price})
+
+        publish = {"publish": ["material"]}
+        require(f"{self.edge}/v1/attributes", "PATCH", publish, self.feed, status=403)
+        for flags in (["--public", "Margin"], []):
+            self.import_items(PRODUCTS, *flags)
+            self.assertEqual(self.read_as_visitor("tee"), {"margin": ["63%"], "price": 20})
+
+        before = [self.read_as_staff("items"), self.read_as_staff("attributes")]
+        lines = [{"id": f"i{n}", "title": "Pot", "attributes": {f"a{n}": "x"}} for n in range(500)]
+        self.assertRegex(self.import_items(json.dumps(lines), code=1), "no item was stored.*128")
+        self.assertEqual([self.read_as_staff("items"), self.read_as_staff("attributes")], before)
+
+    def test_drafts_and_hidden_items_stay_so_whatever_a_feed_says(self):
+        self.open_with_feed()
+        self.import_items(PRODUCTS)
+        require(f"{self.edge}/v1/items/cap", "PATCH", {"hidden": True}, self.key)
+        feed = "id,title,stock,release date,expiration date\n"
+        feed += "tent,Secret Tent,5,2020-01-01,\ncap,Cap,5,2020-01-01,2999-01-01\n"
+        self.import_items("id,title,status\ntee,Tee,private\ncap,Cap,public\n")
+        for name in ("tent", "tent-S", "tee"):
+            self.assertIsNone(self.read_as_visitor(name))
+        for flags in ([], ["--replace"]):
+            self.import_items(feed, *flags)
+            self.assertIsNone(self.read_as_visitor("tent"))
+            self.assertTrue(self.read_as_staff("items/cap")["hidden"])
+
+        self.import_items(PRODUCTS.replace(",-1,", ",1,"))
+        request = {"candidates": ["tee", "cap", "tent"]}
+        items = require(f"{self.edge}/v1/recommendations", "POST", request)["items"]
+        self.assertEqual({item["item"] for item in items}, {"tee", "tent"})
