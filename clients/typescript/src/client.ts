@@ -7,6 +7,7 @@ import { BailiwickError, hasKind, isTransient } from "./error.js";
 import { KeptItems, KeptLists } from "./kept.js";
 import { Outbox, type WaitingEvent } from "./outbox.js";
 import type { paths } from "./schema.js";
+import { type ChoiceNotice, listenToOtherTabs, tellOtherTabs } from "./tabs.js";
 import { Transport } from "./transport.js";
 import type { ClientOptions, List, NewEvent, Schemas } from "./types.js";
 
@@ -25,6 +26,7 @@ const isReaction = ({ kind, log_id }: NewEvent) => !!log_id && /^(impression|vie
  * The client of one user or guest.
  *
  * It dispatches `change` when lists that are on screen no longer hold, and `error` with all that `onError` hears.
+ * If those lists must go at once, `stale` comes before `change`.
  */
 export class Bailiwick extends EventTarget {
   /** Every route, typed. Its calls get the right edge, the credentials and retries. */
@@ -146,6 +148,18 @@ export class Bailiwick extends EventTarget {
     if (!this.isGuest) this.#noteWrite(await this.#transport.call<Schemas["Consent"]>("PUT", "/v1/me/consent", choice));
     if (choice.toggle === "on") this.#setOptedOut(false);
     this.#announceChange();
+  }
+
+  /**
+   * Asks again who the user is and what they allow: the next call fetches a new token, and no earlier list stands in.
+   * The client does that itself when its page returns, and when the user makes a choice in another tab.
+   */
+  revalidate(): void {
+    this.#epoch++;
+    this.#transport.tokens?.clear();
+    this.#lists.distrust();
+    this.#store.deleteFromMemory("receipt");
+    for (const type of ["stale", "change"]) this.dispatchEvent(new Event(type));
   }
 
   /** Says whether the app has the user's consent to store on the device. `false` deletes what is there. */
@@ -306,6 +320,12 @@ export class Bailiwick extends EventTarget {
   #announceChange(): void {
     this.#forgetLists();
     this.dispatchEvent(new Event("change"));
+    tellOtherTabs({ subject: this.#transport.tokens?.subject, revision: this.#revision });
+  }
+
+  #followOtherTab({ subject, revision }: ChoiceNotice): void {
+    if (subject === this.#transport.tokens?.subject) this.#noteWrite({ revision });
+    this.revalidate();
   }
 
   #watchPage(): void {
@@ -314,5 +334,16 @@ export class Bailiwick extends EventTarget {
     addEventListener("online", () => this.#transport.edges.clearPenalties(), { signal });
     // Phones often end a hidden page without `pagehide`.
     for (const type of ["online", "pagehide", "visibilitychange"]) addEventListener(type, flush, { signal });
+
+    // While a page was out of sight, the user may have logged out or withdrawn a consent. These listeners capture, so
+    // that they run before those of rows.
+    const first = { signal, capture: true };
+    addEventListener("pageshow", ({ persisted }) => persisted && this.revalidate(), first);
+    addEventListener("prerenderingchange", () => this.revalidate(), first);
+    addEventListener("visibilitychange", () => document.hidden || this.#transport.tokens?.clear(), first);
+    listenToOtherTabs((notice) => this.#followOtherTab(notice), signal);
+    // The Back button has loaded the page anew, perhaps as it was before a logout.
+    const navigation = performance.getEntriesByType?.("navigation")[0] as PerformanceNavigationTiming | undefined;
+    if (navigation?.type === "back_forward") this.#lists.distrust();
   }
 }

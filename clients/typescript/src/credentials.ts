@@ -36,10 +36,26 @@ export class TokenCache {
     this.#subject = subject;
   }
 
+  /** The user of all tokens, once that is known. */
+  get subject(): string | undefined {
+    return this.#subject;
+  }
+
   async get(): Promise<Token> {
     if (this.#token && Date.now() < this.#token.expiresMs - RENEWAL_MARGIN_MS) return this.#token;
-    this.#renewal ??= this.#renew().finally(() => (this.#renewal = undefined));
-    return this.#renewal;
+    const renewal = (this.#renewal ??= this.#renew());
+    try {
+      const token = await renewal;
+      if (renewal === this.#renewal) this.#token = token;
+      return token;
+    } finally {
+      if (renewal === this.#renewal) this.#renewal = undefined;
+    }
+  }
+
+  /** Makes the next call ask the source, even if a renewal is under way, because the user may have logged out. */
+  clear(): void {
+    this.#token = this.#renewal = undefined;
   }
 
   discard(token: Token): void {
@@ -57,7 +73,7 @@ export class TokenCache {
     if (sub !== (this.#subject ??= sub)) {
       throw new BailiwickError({ kind: "refused", message: "the token's sub is not this client's user" });
     }
-    return (this.#token = { jwt, expiresMs: exp * 1000, homeEdge: home_edge, dataPage: data_page });
+    return { jwt, expiresMs: exp * 1000, homeEdge: home_edge, dataPage: data_page };
   }
 }
 

@@ -53,6 +53,11 @@ export class DeviceStore {
     this.#findStorage()?.removeItem(PREFIX + key);
   }
 
+  /** Deletes a value that no other tab could have updated. One that is on the device stays. */
+  deleteFromMemory(key: string): void {
+    this.#memory.delete(key);
+  }
+
   /** Deletes the keys that start with `prefix`. */
   clear(prefix: string): void {
     for (const [key] of this.#listTexts(prefix)) this.delete(key);

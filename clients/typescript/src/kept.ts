@@ -12,19 +12,30 @@ export function readExpiryMs(list: List): number {
 /** The last list of each request, until its end of life. */
 export class KeptLists {
   readonly #store: DeviceStore;
+  /** If present, only these keys may be found. */
+  #trustedKeys?: Set<string>;
 
   constructor(store: DeviceStore) {
     this.#store = store;
   }
 
+  /** Hides the present lists from this page. They stay on the device, for a page that is opened offline. */
+  distrust(): void {
+    this.#trustedKeys = new Set();
+  }
+
   find(request: Schemas["RecommendRequest"]): List | undefined {
     this.#prune();
-    const list = this.#store.read(requestToKey(request)) as List | undefined;
+    const key = requestToKey(request);
+    if (this.#trustedKeys?.has(key) === false) return undefined;
+    const list = this.#store.read(key) as List | undefined;
     return list && { ...list, is_kept: true };
   }
 
   keep(request: Schemas["RecommendRequest"], list: List): void {
-    this.#store.write(requestToKey(request), list);
+    const key = requestToKey(request);
+    this.#store.write(key, list);
+    this.#trustedKeys?.add(key);
     this.#prune();
   }
 

@@ -25,6 +25,8 @@ import { CardTemplate, type CardValues } from "./template.js";
 import { chooseReason, RowTexts } from "./texts.js";
 
 const RETRY_MS = 30_000;
+/** Marks the children that the row has made from the shop's template. A copy of the row has them too. */
+const CARD_MARK = "data-bailiwick-card";
 /** A server that renders the page loads this module without a DOM. */
 const BaseElement = globalThis.HTMLElement ?? Object;
 
@@ -72,13 +74,14 @@ export class BailiwickRow extends BaseElement {
   /** The client that got the list on screen. It is the guest of the active client if that got none. */
   #listClient?: Bailiwick;
   #question: HTMLElement[] = [];
-  /** The children that the row has made from the shop's template. */
-  #templateCards: HTMLElement[] = [];
   #recordsView = true;
   #viewedItem?: string | null;
   #listeners?: AbortController;
   #clientListeners?: AbortController;
-  #timer?: number;
+  #expiryTimer?: number;
+  #retryTimer?: number;
+  /** False while the row only checks that its list still holds. */
+  #needsRender = true;
   /** Counts the loads. Only the last one may show its list. */
   #loads = 0;
 
@@ -91,7 +94,8 @@ export class BailiwickRow extends BaseElement {
     const header = createPart("div", "header", {}, title, this.#controls);
     this.#body.append(header, this.#note, this.#reason, track, this.#footer);
     this.#root.adoptedStyleSheets = [loadStyle()];
-    this.#root.append(this.#body, this.#status);
+    const fallback = Object.assign(document.createElement("slot"), { name: "fallback" });
+    this.#root.append(this.#body, fallback, this.#status);
     // A page may have set `client` before this script ran. That property would hide the setter.
     if (Object.hasOwn(this, "client")) {
       this.#ownClient = this.client;
@@ -118,6 +122,8 @@ export class BailiwickRow extends BaseElement {
     const { signal } = (this.#listeners = new AbortController());
     addEventListener("online", () => this.#recover(), { signal });
     addEventListener("visibilitychange", () => this.#resume(), { signal });
+    // Only a row that was on a page before has a state. Turbo and the like bring such rows back for the Back button.
+    if (this.dataset.state) this.#revalidateClient();
     this.#reload();
   }
 
@@ -134,11 +140,26 @@ export class BailiwickRow extends BaseElement {
     else this.#reload();
   }
 
+  #revalidateClient(): void {
+    try {
+      this.client.revalidate();
+    } catch {
+      // The attributes make no client, which the next load reports.
+    }
+  }
+
   readonly #reload = (): void => {
+    this.#needsRender = true;
+    this.#recheck();
+  };
+
+  /** Asks again. If the answer is the same, the cards stay, with their focus and their impressions. */
+  #recheck(): void {
     if (!this.isConnected) return;
+    clearTimeout(this.#retryTimer);
     placeQuestion(this, { question: this.#question, isLoading: true });
     void this.#load(++this.#loads);
-  };
+  }
 
   async #load(load: number): Promise<void> {
     // Attributes that change together make one request. A page that is still being parsed may lack the template.
@@ -147,6 +168,7 @@ export class BailiwickRow extends BaseElement {
       else resolve(undefined);
     });
     if (load !== this.#loads) return;
+    let isOutage;
     try {
       this.#recordsView = readFlag(this, "record-view");
       this.#activate(this.client);
@@ -154,13 +176,19 @@ export class BailiwickRow extends BaseElement {
     } catch (error) {
       if (load !== this.#loads) return;
       this.#reportError(error);
-      if (isTransient(error)) this.#recordView();
+      isOutage = isTransient(error);
+      if (isOutage) this.#recordView();
       const hasList = await this.#showGuestList(load, error);
-      if (hasList || load !== this.#loads) return;
-      this.#show(undefined);
-      if (isTransient(error)) this.#timer = setTimeout(this.#reload, RETRY_MS);
+      if (!hasList && load === this.#loads) {
+        this.#show(undefined);
+        this.dataset.state = "unavailable";
+      }
     }
-    if (load === this.#loads) placeQuestion(this, { question: this.#question, isLoading: false });
+    if (load !== this.#loads) return;
+    placeQuestion(this, { question: this.#question, isLoading: false });
+    // A hidden page asks when it is shown again.
+    const retry = () => document.hidden || this.#recheck();
+    if (isOutage || isFallback(this.#list)) this.#retryTimer = setTimeout(retry, RETRY_MS);
   }
 
   async #showList(load: number, client: Bailiwick): Promise<void> {
@@ -172,8 +200,9 @@ export class BailiwickRow extends BaseElement {
     const list = await client.recommend(request, this.#list?.is_kept && RETRY_MS);
     await texts.loadFor(client, list);
     if (load !== this.#loads) return;
-    this.#texts = texts;
     if (client === this.#activeClient) this.#recordView();
+    if (!this.#needsRender && client === this.#listClient && summarizeList(list) === summarizeList(this.#list)) return;
+    this.#texts = texts;
     this.#show(list, client);
   }
 
@@ -203,7 +232,6 @@ export class BailiwickRow extends BaseElement {
     if (client !== this.#activeClient) {
       [this.#activeClient, this.#storage, this.#viewedItem] = [client, null, undefined];
       this.#show(undefined);
-      this.dataset.state = "loading";
     }
     this.#passStorageConsent();
   }
@@ -216,14 +244,17 @@ export class BailiwickRow extends BaseElement {
   }
 
   #recover(): void {
-    if (!this.#list || this.#list.is_kept || this.#listClient !== this.#activeClient) this.#reload();
+    if (!this.#list || isFallback(this.#list) || this.#listClient !== this.#activeClient) this.#recheck();
   }
 
-  /** Timers stand still while a device sleeps, so the list may have outlived its own. */
   #resume(): void {
     this.#impressions.restart();
-    if (this.#list && readExpiryMs(this.#list) <= Date.now()) this.#expire();
-    else if (!document.hidden) this.#recover();
+    // Timers stand still while a device sleeps, so the list may have outlived its own.
+    if (this.#list && readExpiryMs(this.#list) <= Date.now()) return this.#expire();
+    if (document.hidden) return;
+    // A user may have logged out in another tab, or have withdrawn on My data, which is another site and can't tell.
+    if (this.#activeClient?.isGuest) this.#recover();
+    else this.#recheck();
   }
 
   #expire(): void {
@@ -236,6 +267,7 @@ export class BailiwickRow extends BaseElement {
     this.#clientListeners?.abort();
     const { signal } = (this.#clientListeners = new AbortController());
     for (const client of new Set([this.#activeClient, this.#listClient])) {
+      client?.addEventListener("stale", () => this.#show(undefined), { signal });
       client?.addEventListener("change", this.#reload, { signal });
       client?.addEventListener("error", (event) => this.#passError(event as CustomEvent<Error>), { signal });
     }
@@ -250,19 +282,20 @@ export class BailiwickRow extends BaseElement {
   #show(list: List | undefined, client?: Bailiwick): void {
     const [focused, decision] = [this.#root.activeElement, list?.decision];
     const wasInControls = this.#controls.contains(focused);
-    clearTimeout(this.#timer);
+    clearTimeout(this.#expiryTimer);
+    this.#needsRender = !list;
     this.#impressions.clear();
     [this.#list, this.#listClient, this.#question] = [list, client, []];
     this.#listen();
     this.#body.hidden = !list?.items.length;
-    this.dataset.state = this.#body.hidden ? "empty" : list?.is_kept ? "kept" : "ready";
+    this.dataset.state = chooseState(list);
     this.#heading.textContent = this.#texts.chooseHeading(list);
     this.#note.textContent = list ? this.#texts.chooseNote(list) : "";
     this.#cards.replaceChildren();
     this.#controls.replaceChildren();
     this.#footer.replaceChildren();
     this.#markLanguage(this.#texts.language);
-    for (const card of this.#templateCards.splice(0)) card.remove();
+    for (const card of this.querySelectorAll(`:scope > [${CARD_MARK}]`)) card.remove();
     if (!list || !client || !decision) return;
 
     this.#cards.append(...this.#createCards(client, list, decision.log_id));
@@ -279,7 +312,7 @@ export class BailiwickRow extends BaseElement {
     if (focused) ((wasInControls && findFocusable(this.#controls)) || findFocusable(this.#cards))?.focus();
     // On a device whose clock is days ahead, every new list seems expired. It must not ask in a loop.
     const lifeMs = readExpiryMs(list) - Date.now();
-    this.#timer = setTimeout(() => this.#expire(), lifeMs > 0 ? Math.min(lifeMs, 2 ** 31 - 1) : RETRY_MS);
+    this.#expiryTimer = setTimeout(() => this.#expire(), lifeMs > 0 ? Math.min(lifeMs, 2 ** 31 - 1) : RETRY_MS);
     this.#emit("list", list);
   }
 
@@ -334,15 +367,16 @@ export class BailiwickRow extends BaseElement {
   #renderTemplate({ items }: List): void {
     const template = CardTemplate.fromRow(this);
     if (!template) return;
-    this.#templateCards = items.map((ranked) => {
+    const cards = items.map((ranked) => {
       const { href: link, src: image } = readAddresses(this, ranked);
       const own = { item: ranked.item, title: ranked.title || ranked.item, link, image };
       const values: CardValues = new Map(Object.entries({ ...ranked.attributes, ...own }));
       const card = Object.assign(document.createElement("div"), { slot: itemToSlot(ranked.item) });
+      card.toggleAttribute(CARD_MARK);
       card.append(template.render(values, readPriceFormat(this, ranked)));
       return card;
     });
-    this.append(...this.#templateCards);
+    this.append(...cards);
   }
 
   /** After a success, the client's `change` reloads all its rows. */
@@ -379,6 +413,25 @@ export class BailiwickRow extends BaseElement {
   #emit(name: string, detail: unknown): void {
     this.dispatchEvent(new CustomEvent(`bailiwick-${name}`, { detail, bubbles: true, composed: true }));
   }
+}
+
+function chooseState(list: List | undefined): string {
+  if (!list) return "loading";
+  if (!list.items.length) return "empty";
+  return list.is_kept ? "kept" : "ready";
+}
+
+/** Returns whether an outage has shaped the list, so that a later answer may be better. */
+function isFallback(list: List | undefined): boolean {
+  if (!list) return false;
+  const isHomeAway = list.decision?.reason_codes.includes("HOME_UNREACHABLE");
+  return !!list.is_kept || !!isHomeAway || list.notices.some(({ key }) => key === "home_unreachable");
+}
+
+/** Returns all that a user can see of a list, for a comparison. */
+function summarizeList(list: List | undefined): string {
+  const items = list?.items.map((ranked) => ({ ...ranked, score: undefined }));
+  return JSON.stringify([items, list?.decision?.reason_codes, list?.notices, list?.is_kept]);
 }
 
 function findFocusable(parent: Element): HTMLElement | null {

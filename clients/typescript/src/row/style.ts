@@ -22,6 +22,8 @@ const STYLE = `
   min-height: var(--bailiwick-height, calc(var(--card-width) + 13em));
 }
 :host([hidden]), :host([data-state=empty]), [part=note]:empty, [part=price]:empty { display: none }
+:host([data-state=unavailable]:not([hidden])) { display: contents }
+:host(:not([data-state=unavailable])) [name=fallback] { display: none }
 [hidden], [part~=shared]:empty, [part=controls]:not(:has(> :not([hidden]))) { display: none !important }
 * { box-sizing: border-box }
 :focus-visible { outline: 2px solid var(--accent); outline-offset: 2px }
