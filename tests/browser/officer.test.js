@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
+import { createPrivateKey } from "node:crypto";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { after, before, test } from "node:test";
 
@@ -69,6 +70,7 @@ test("each officer downloads a recovery key, and status warns until a holder of 
   for (const [person, link] of Object.entries(readLinks(inviting.output))) {
     const page = await openInvitation(person, link);
     const [file] = await Promise.all([page.waitForEvent("download"), press(page, "Make my key and join")]);
+    assert.equal(file.suggestedFilename(), `bailiwick-recovery-us-${person}.key`);
     await file.saveAs((recoveryFiles[person] = `${folder}/${person}.recovery`));
     if (person === "ada") await auditPage(page, "saving", true);
     await page.getByLabel("The file that you have saved").setInputFiles(recoveryFiles[person]);
@@ -182,6 +184,14 @@ test("from 30 June the new rule holds, and a revoked officer can't log in", asyn
   await see(people.cleo, "output", "Ask your operator for a new invitation");
 });
 
+/** Returns a key file in version 2 of PKCS #8, which `policy key new` wrote up to release 0.7. */
+function convertToVersion2(file) {
+  const { d, x } = createPrivateKey(readFileSync(file)).export({ format: "jwk" });
+  const parts = [["3051020101300506032b657004220420", "hex"], [d, "base64url"], ["812100", "hex"], [x, "base64url"]];
+  const body = Buffer.concat(parts.map((part) => Buffer.from(...part))).toString("base64");
+  return { name: "cleo.key", mimeType: "text/plain", buffer: Buffer.from(`-----BEGIN PRIVATE KEY-----\n${body}\n-----END PRIVATE KEY-----\n`) };
+}
+
 test("after the console has moved and no browser has a key, each officer recovers their own", async () => {
   origin = origin.replace("127.0.0.1", "localhost");
   await startDay("2027-07-01", "--console", origin);
@@ -190,7 +200,12 @@ test("after the console has moved and no browser has a key, each officer recover
     const page = await openInvitation(person, link);
     await submit(page, "Make my key and join");
     await follow(page, "Keys");
-    await page.getByLabel("Your recovery key").setInputFiles(recoveryFiles[person]);
+    if (person === "ada") {
+      await page.getByLabel("Your recovery key").setInputFiles(recoveryFiles.ben);
+      await press(page, "Replace my lost key");
+      await see(page, "#recover output", "not the recovery key of ada");
+    }
+    await page.getByLabel("Your recovery key").setInputFiles(person === "cleo" ? convertToVersion2(recoveryFiles.cleo) : recoveryFiles[person]);
     if (person === "ada") await auditPage(page, "recovery", true);
     await submit(page, "Replace my lost key");
     await see(page, "#signer", `Signs as ${person}`);
@@ -200,7 +215,8 @@ test("after the console has moved and no browser has a key, each officer recover
   await ada.reload();
   ada.once("dialog", (dialog) => dialog.accept());
   await Promise.all([ada.waitForEvent("load"), ada.getByRole("row", { name: /^ben/ }).getByRole("button").click()]);
-  await submit(ben, "Log out");
+  await ben.reload();
+  await see(ben, "#problem", "The key of this browser was revoked");
   await press(ben, "Log in with this browser");
   await see(ben, "output", "The key of this browser was revoked");
 });

@@ -114,6 +114,38 @@ test("a later key needs a holder of the role keys, and a second link only logs i
   await see(dan, "#signer", "Signs as dan");
 });
 
+test("a new recovery key counts only once its file was seen, and works in no other login", async (t) => {
+  const readRecoveryKey = async () => {
+    const html = await (await ben.request.get(new URL("/console/keys", ben.url()).href)).text();
+    const readKeys = (html) => JSON.parse(new DOMParser().parseFromString(html, "text/html").querySelector("#session").dataset.session).keys;
+    return (await ben.evaluate(readKeys, html)).find(({ person }) => person === "ben").recovery_key;
+  };
+  const download = async () => {
+    ben.once("dialog", (dialog) => dialog.accept());
+    const [file] = await Promise.all([ben.waitForEvent("download"), press(ben, "Download a new recovery key")]);
+    return file.path();
+  };
+  await follow(ben, "Keys");
+  await see(ben, "#recovery-advice", "You have a recovery key");
+  const former = await readRecoveryKey();
+  const unconfirmed = await download();
+  await ben.reload();
+  const file = await download();
+  await ben.getByLabel("The file that you have saved").setInputFiles(unconfirmed);
+  await see(ben, "#saved-recovery output", "This file has another key");
+  assert.equal(await readRecoveryKey(), former);
+  await auditPage(ben, "new-recovery", true);
+  await ben.getByLabel("The file that you have saved").setInputFiles(file);
+  await see(ben, "#notice", "The new file is your recovery key now");
+  assert.notEqual(await readRecoveryKey(), former);
+
+  const operator = await openPage(t, browser, run("console").match(/http\S+/)[0]);
+  await follow(operator, "Keys");
+  await operator.getByLabel("Your recovery key").setInputFiles(file);
+  await press(operator, "Replace my lost key");
+  await see(operator, "#recover output", "not made in your login");
+});
+
 test("the report of a month before the first day has nothing to check", async () => {
   await follow(ben, "Regulator");
   await ben.getByLabel("From").fill("2020-01-01");
