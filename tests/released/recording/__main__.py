@@ -1,4 +1,4 @@
-"""Records a new release. The program must be a build of the commit that is checked out."""
+"""Records a new release. The program must be a build of the released commit."""
 
 import argparse
 import shutil
@@ -15,10 +15,20 @@ from support import false_links
 from support.program import Program, ProgramError
 from support.release import NAME_PATTERN, RELEASES_DIR, Release
 
+# On a busy machine, a node would otherwise buffer events that the recorder expects to be stored.
+PATIENT_NODES = {"BAILIWICK_NODE_CLUSTER__REQUEST_TIMEOUT_MS": "20000"}
 
-def record_release(program: Program, release: Release) -> None:
-    commit = subprocess.check_output(["git", "rev-parse", "HEAD"], cwd=RELEASES_DIR)
-    (release.folder / "commit").write_bytes(commit)
+
+def find_commit(name: str) -> str:
+    words = ["git", "rev-parse", "--verify", "--quiet", "--end-of-options", f"{name}^{{commit}}"]
+    result = subprocess.run(words, cwd=RELEASES_DIR, capture_output=True, text=True)
+    if result.returncode != 0:
+        raise argparse.ArgumentTypeError(f"{name} is no commit of this repository")
+    return result.stdout.strip()
+
+
+def record_release(program: Program, release: Release, commit: str) -> None:
+    (release.folder / "commit").write_text(f"{commit}\n")
     record_command_line(program, release)
     records = [record_packs, record_cluster, record_serve]
     if program.run("--version").split()[1].startswith(f"{false_links.RELEASE}."):
@@ -32,6 +42,9 @@ def main() -> int:
     parser = argparse.ArgumentParser("tests/released/add", description=__doc__)
     parser.add_argument("program", type=Path, help="a built bailiwick")
     parser.add_argument("release", help="a name such as 0.6, or a new folder with such a name")
+    parser.add_argument(
+        "--commit", type=find_commit, default="HEAD", help="the released commit. Default: HEAD"
+    )
     arguments = parser.parse_args()
     name = arguments.release
     target = Path(name).resolve() if "/" in name else RELEASES_DIR / name
@@ -43,10 +56,11 @@ def main() -> int:
         parser.error(f"{target} exists, and a release never changes")
     # A termination then stops the running cluster too.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
+    program = Program(arguments.program.resolve(), PATIENT_NODES)
     # A failure leaves no half of a release.
     with TemporaryDirectory() as draft:
         try:
-            record_release(Program(arguments.program.resolve()), Release(Path(draft)))
+            record_release(program, Release(Path(draft)), arguments.commit)
         except ProgramError as error:
             print(f"the release was not added: {error}", file=sys.stderr)
             return 1

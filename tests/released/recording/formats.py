@@ -6,10 +6,8 @@ import shutil
 from pathlib import Path
 
 from support.program import Program
-from support.release import RELEASES_DIR, Release
+from support.release import Release
 from support.usage import read_help, read_settings
-
-POLICIES_DIR = RELEASES_DIR.parent.parent / "deploy/policies"
 
 
 def collect_flags(program: Program, command: str) -> dict[str, list[str]]:
@@ -27,9 +25,9 @@ def record_command_line(program: Program, release: Release) -> None:
     release.write_json("settings.json", settings)
 
 
-def read_cases() -> str:
+def read_cases(policies: Path) -> str:
     """Returns the repository's cases without their answers, which follow the questions' columns."""
-    with (POLICIES_DIR / "cases.csv").open(newline="") as file:
+    with (policies / "cases.csv").open(newline="") as file:
         rows = list(csv.reader(file))
     end = rows[0].index("expected_variant")
     table = io.StringIO()
@@ -38,8 +36,9 @@ def read_cases() -> str:
 
 
 def record_packs(program: Program, release: Release, folder: Path) -> None:
-    shutil.copytree(POLICIES_DIR, folder / "packs", ignore=shutil.ignore_patterns("*.csv"))
-    cases = read_cases()
+    policies = release.extract_source("deploy/policies", folder)
+    shutil.copytree(policies, folder / "packs", ignore=shutil.ignore_patterns("*.csv"))
+    cases = read_cases(policies)
     (folder / "cases.csv").write_text(cases)
     table = program.run("policy", "decide", "--packs", "packs", "--cases", "cases.csv", cwd=folder)
     release.write_archive("packs", folder, "packs")

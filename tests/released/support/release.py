@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 RELEASES_DIR = Path(__file__).resolve().parent.parent
+REPOSITORY_DIR = RELEASES_DIR.parent.parent
 NAME_PATTERN = re.compile(r"\d+(\.\d+)+")
 # The parts that early releases lack. In any later release, a missing part is a fault.
 FIRST_RELEASE_WITH = {
@@ -59,8 +60,16 @@ class Release:
             ["tar", "--zstd", "--no-same-owner", "-xf", archive, "-C", target], check=True
         )
 
+    def extract_source(self, path: str, target: Path) -> Path:
+        """Copies a folder of the released commit into `target`, and returns the copy."""
+        commit = (self.folder / "commit").read_text().strip()
+        archive = subprocess.check_output(["git", "archive", commit, path], cwd=REPOSITORY_DIR)
+        subprocess.run(["tar", "--no-same-owner", "-x", "-C", target], input=archive, check=True)
+        return target / path
+
     def write_file(self, name: str, content: bytes) -> None:
-        packed = subprocess.check_output(["zstd", "-19q"], input=content)
+        # The replicas in an archive are far apart, and `--long` still finds what they share.
+        packed = subprocess.check_output(["zstd", "-19q", "--long"], input=content)
         (self.folder / f"{name}.zst").write_bytes(packed)
 
     def write_json(self, name: str, value: Any) -> None:
