@@ -41,7 +41,9 @@ RELEASE_0_6 = 15
 # The first log version with `new-keys`.
 NEW_KEYS = 13
 # The log version of this build.
-NEWEST = 16
+NEWEST = 17
+# The issuer of releases 0.1 and 0.2 grants all scopes. With this build, it must list them.
+SCOPES_SETTING = 'scopes = ["recommend", "events", "person", "items:write", "cluster:admin"]\n'
 # The seconds from the start of a step to its kill, for each node of `eu`.
 KILL_DELAYS = (0.05, 0.3, 0.8)
 
@@ -73,7 +75,15 @@ class Upgrade(unittest.TestCase):
     def config(self, name):
         return tomllib.loads(self.files[name].read_text())
 
+    def adjust_scopes(self, name, program):
+        """Takes the upgrade step for an issuer without `scopes`, or takes it back."""
+        settings = self.files[name].read_text().replace(SCOPES_SETTING, "")
+        if program == PROGRAM and "scopes" not in tomllib.loads(settings)["tokens"]:
+            settings = settings.replace("[tokens]\n", f"[tokens]\n{SCOPES_SETTING}")
+        self.files[name].write_text(settings)
+
     def start(self, name, program):
+        self.adjust_scopes(name, program)
         command = [program, self.files[name].stem, "--config", self.files[name]]
         self.processes[name] = Process(command, self.folder / f"{name}.log")
 
@@ -240,8 +250,9 @@ class Upgrade(unittest.TestCase):
         if self.released_version < RELEASE_0_5:
             self.skipTest("only the outbox of 0.5 keeps an erasure open")
         eu, us = "http://127.0.0.1:8080", "http://127.0.0.1:8081"
-        names = ["visitor", "leaver", "guest", "account"]
+        names = ["visitor", "leaver", "account"]
         tokens = {name: self.token(name, "events person", "--home", "US-CA") for name in names}
+        tokens["guest"] = self.token("guest", "events person", "--home", "US-CA", "--guest")
         like = {"id": "1", "item": "i1", "kind": "like"}
         for token in tokens.values():
             eventually(lambda: require(f"{us}/v1/me/consent", "PUT", {"consent": "granted"}, token))  # noqa: B023
