@@ -139,7 +139,9 @@ test("a new recovery key counts only once its file was seen, and works in no oth
   await see(ben, "#notice", "The new file is your recovery key now");
   assert.notEqual(await readRecoveryKey(), former);
 
-  const operator = await openPage(t, browser, run("console").match(/http\S+/)[0]);
+  const operator = await browser.newPage();
+  t.after(() => operator.close());
+  await operator.goto(run("console").match(/http\S+/)[0]);
   await follow(operator, "Keys");
   await operator.getByLabel("Your recovery key").setInputFiles(file);
   await press(operator, "Replace my lost key");
