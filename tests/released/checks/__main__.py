@@ -13,6 +13,7 @@ from checks.command_line import check_commands, check_settings
 from checks.configs import check_configs
 from checks.false_links import check_false_links, check_restored_false_links
 from checks.faults import Faults, label_faults
+from checks.log_replay import check_killed_cluster, check_restored_logs
 from checks.packs import check_packs
 from checks.serve import check_serve
 from support.program import Program
@@ -31,6 +32,8 @@ FOLDER_CHECKS: dict[str, Callable[[Program, Release, Path], Faults]] = {
     "state": check_state,
     "backup": check_backup,
     "serve": check_serve,
+    "log replay": check_killed_cluster,
+    "log replay of a backup": check_restored_logs,
     "false links": check_false_links,
     "false links of a backup": check_restored_false_links,
 }

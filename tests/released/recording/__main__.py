@@ -10,6 +10,7 @@ from tempfile import TemporaryDirectory
 
 from recording.false_links import record_false_links
 from recording.formats import record_command_line, record_packs
+from recording.logs.phases import record_logs
 from recording.stores import record_cluster, record_serve
 from support import false_links
 from support.program import Program, ProgramError
@@ -30,7 +31,7 @@ def find_commit(name: str) -> str:
 def record_release(program: Program, release: Release, commit: str) -> None:
     (release.folder / "commit").write_text(f"{commit}\n")
     record_command_line(program, release)
-    records = [record_packs, record_cluster, record_serve]
+    records = [record_packs, record_cluster, record_serve, record_logs]
     if program.run("--version").split()[1].startswith(f"{false_links.RELEASE}."):
         records.append(record_false_links)
     for record in records:

@@ -4,6 +4,7 @@ import json
 import random
 import re
 import time
+from collections.abc import Sequence
 from typing import Any
 
 from support.answers import fetch_list
@@ -88,22 +89,32 @@ def create_keys(cluster: DevCluster) -> dict[str, int]:
     return {valid: 200, revoked: 401}
 
 
+def read_next_pack(cluster: DevCluster, name: str) -> str:
+    """Returns the text of a default policy pack with a higher version."""
+    pack = (cluster.folder / f".bailiwick/policies/{name}.toml").read_text()
+    return re.sub(r"(?m)^version = (\d+)", lambda old: f"version = {int(old[1]) + 1}", pack)
+
+
+def enact_draft(cluster: DevCluster, staff: Sequence[str], *words: str) -> None:
+    """Lets the first of `staff` draft a change, and the others approve it."""
+    author, *approvers = staff
+    draft = json.loads(cluster.run("policy", "draft", *words, "--as", author, "--json"))["id"]
+    cluster.run("policy", "submit", draft, "--as", author)
+    for approver in approvers:
+        cluster.run("policy", "approve", draft, "--as", approver, "--yes")
+    cluster.run("policy", "activate", draft, "--as", author)
+
+
 def tighten_law(cluster: DevCluster, home: str, variant: str) -> None:
     """Limits a place to `variant`, and leaves a citizen there who would get more otherwise."""
     citizen = cluster.log_in(f"citizen-{home}", home, "eu")
     citizen.require("PUT", "/v1/me/consent", {"consent": "granted"})
     if fetch_list(citizen, limit=1)["decision"]["variant"] == variant:
         raise ProgramError(f"{home} has the variant {variant} without a change of the law")
-    pack = (cluster.folder / f".bailiwick/policies/{home}.toml").read_text()
-    pack = re.sub(r"(?m)^version = (\d+)", lambda old: f"version = {int(old[1]) + 1}", pack)
+    pack = read_next_pack(cluster, home)
     pack += f'\n[[rules]]\nat_most = "{variant}"\ncite = "Ruling 7"\nstatus = "firm"\n'
     (cluster.folder / f"{home}.toml").write_text(pack)
-    draft = json.loads(cluster.run("policy", "draft", f"{home}.toml", "--as", "ada", "--json"))[
-        "id"
-    ]
-    cluster.run("policy", "submit", draft, "--as", "ada")
-    cluster.run("policy", "approve", draft, "--as", "ben", "--yes")
-    cluster.run("policy", "activate", draft, "--as", "ada")
+    enact_draft(cluster, ["ada", "ben"], f"{home}.toml")
     wait_for("the new law", lambda: fetch_list(citizen, 1)["decision"]["variant"] == variant)
 
 

@@ -6,6 +6,9 @@ from urllib.parse import quote
 from support.edge import EdgeClient
 from support.program import wait_for
 
+# Up to release 0.7, the console hides an item with this `expires_at`.
+HIDING_DATE = "2000-01-01T00:00:00Z"
+
 
 def try_all_nodes(client: EdgeClient, path: str) -> Any:
     answer = client.get(path)

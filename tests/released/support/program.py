@@ -49,6 +49,10 @@ class Process:
         if self.child.poll() is not None:
             raise ProgramError(self.describe_end())
 
+    def kill(self) -> None:
+        self.child.kill()
+        self.child.wait()
+
     def stop(self) -> None:
         """Interrupts the process, and requires that it ends well."""
         self.require_running()
@@ -68,13 +72,21 @@ class Program:
         So no event, certificate or law of a release ever ends, and no check crosses midnight.
         """
         noon = datetime(day.year, day.month, day.day, 12, tzinfo=UTC) + timedelta(days=1)
+        return self.with_clock_at(noon)
+
+    def with_clock_at(self, now: datetime) -> "Program":
         library = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"))
-        clock = {
-            "LD_PRELOAD": str(library),
-            "FAKETIME": f"{noon.timestamp() - time.time():+.0f}",
-            "DONT_FAKE_MONOTONIC": "1",
-        }
-        return Program(self.path, clock)
+        return self.with_variables(
+            LD_PRELOAD=str(library),
+            FAKETIME=f"{now.timestamp() - time.time():+.0f}",
+            DONT_FAKE_MONOTONIC="1",
+        )
+
+    def with_variables(self, **variables: str) -> "Program":
+        return Program(self.path, self.variables | variables)
+
+    def read_clock(self) -> datetime:
+        return datetime.now(UTC) + timedelta(seconds=int(self.variables.get("FAKETIME", 0)))
 
     def build_environment(self) -> dict[str, str]:
         """Leaves out the caller's settings, which could name another cluster."""
@@ -105,8 +117,15 @@ class Program:
 
     @contextmanager
     def start(self, *words: str, cwd: Path) -> Iterator[Process]:
-        """Runs a process during the block, and then stops it. No child of it stays behind."""
-        log = cwd / f"{words[0]}.log"
+        """Runs a process during the block, and then stops it."""
+        with self.spawn(*words, cwd=cwd) as process:
+            yield process
+            process.stop()
+
+    @contextmanager
+    def spawn(self, *words: str, cwd: Path, name: str = "") -> Iterator[Process]:
+        """Runs a process during the block, and then kills it. No child of it stays behind."""
+        log = cwd / f"{name or words[0]}.log"
         with log.open("w") as output:
             child = subprocess.Popen(
                 [self.path, *words],
@@ -115,12 +134,10 @@ class Program:
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=output,
-                process_group=0,
+                start_new_session=True,
             )
         try:
-            process = Process(child, log)
-            yield process
-            process.stop()
+            yield Process(child, log)
         finally:
             with suppress(ProcessLookupError):
                 os.killpg(child.pid, signal.SIGKILL)

@@ -23,6 +23,8 @@ FIRST_RELEASE_WITH = {
     "shop": "0.5",
     "slices": "0.5",
     "serve": "0.5",
+    "log replay": "0.7",
+    "log replay of a backup": "0.7",
 }
 FIRST_RELEASE_DAY = date(2026, 12, 17)
 

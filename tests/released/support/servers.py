@@ -16,6 +16,18 @@ OFFICER_SCOPES = "privacy:requests audit:read"
 
 
 @dataclass(frozen=True)
+class Caller:
+    """The claims of a token, and the domain whose router gets it."""
+
+    subject: str
+    home: str = "EU-DE"
+    edge: str = "eu"
+    scopes: str = USER_SCOPES
+    age: str = "18+"
+    is_guest: bool = False
+
+
+@dataclass(frozen=True)
 class DevCluster:
     program: Program
     folder: Path
@@ -24,12 +36,20 @@ class DevCluster:
     def run(self, *words: str) -> str:
         return self.program.run(*words, cwd=self.folder)
 
-    def mint_token(self, subject: str, home: str, *flags: str) -> str:
-        words = ["dev", "token", "--dir", ".bailiwick", "--age", "18+"]
+    def list_node_dirs(self, domain: str) -> list[Path]:
+        return sorted(self.folder.glob(f".bailiwick/nodes/{domain}-*"))
+
+    def mint_token(self, subject: str, home: str, *flags: str, age: str = "18+") -> str:
+        words = ["dev", "token", "--dir", ".bailiwick", "--age", age]
         return self.run(*words, "--sub", subject, "--home", home, *flags).split()[-1]
 
     def log_in(self, subject: str, home: str, edge: str, scopes: str = USER_SCOPES) -> EdgeClient:
-        return self.edges[edge].with_token(self.mint_token(subject, home, "--scope", scopes))
+        return self.log_in_as(Caller(subject, home, edge, scopes))
+
+    def log_in_as(self, caller: Caller) -> EdgeClient:
+        flags = ["--scope", caller.scopes, *(["--guest"] if caller.is_guest else [])]
+        token = self.mint_token(caller.subject, caller.home, *flags, age=caller.age)
+        return self.edges[caller.edge].with_token(token)
 
     def log_in_operator(self) -> EdgeClient:
         return self.log_in("ops", "EU-DE", "eu", OPERATOR_SCOPES)
