@@ -113,9 +113,11 @@ impl ItemLayout {
             // A status that is not understood becomes a doubt among the limits.
             let is_published = self.read_publication(cells, true).unwrap_or(Some(false));
             offer.is_in_stock = offer.is_in_stock.into_iter().chain(is_published).min();
-            // A private variant gives its product no price, option or stock.
+            // A variant that is private or a draft gives its product no price, option or stock.
             if self.is_restricted(cells) && offer.is_in_stock != Some(false) {
                 offer = Offer::default();
+            } else if self.read_status(cells, true) == Some(false) {
+                offer = Offer { sku: offer.sku, is_in_stock: Some(false), ..Offer::default() };
             }
         }
         Ok(RowFacts {

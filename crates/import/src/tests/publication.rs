@@ -76,6 +76,14 @@ fn a_draft_has_no_page_and_a_sold_out_product_has_one() {
 }
 
 #[test]
+fn a_variant_that_is_a_draft_shows_no_price_or_option() {
+    let file =
+        "id,title,parent,status,price,color\na,A,,active,,\n1,A,a,active,9,Red\n2,A,a,draft,7,Gold";
+    let item = with_file(file, read_items).unwrap().0.remove(0);
+    assert_eq!(item.skus["2"], SkuRow { available: Some(false), attributes: Default::default() });
+}
+
+#[test]
 fn the_name_of_a_column_can_keep_a_record_private() {
     for (name, open, closed) in [
         ("listed", json!(true), json!(false)),
