@@ -360,6 +360,16 @@ impl RecommendService {
             Some(home) if decision.profile_read != ProfileRead::Nowhere => home,
             _ => return Ok((None, ProfileSource::Nowhere)),
         };
+        // A visit that stays at its location is ranked by its slice. While that domain is down, no other has the slice,
+        // and the history at home must not take its place. An API key reaches only its own domain.
+        if decision.profile_read == ProfileRead::Location
+            && caller.api_key.is_none()
+            && policy.location.domain.as_ref() != Some(here)
+            && !are_events_linked_at_home(policy)
+        {
+            return Ok((None, ProfileSource::Nowhere));
+        }
+
         if home == here {
             return Ok((user.cached_user.clone(), ProfileSource::Home));
         }
