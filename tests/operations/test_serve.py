@@ -184,6 +184,15 @@ class FirstDay(ServeStory):
         self.start_serve("--restore", "--until", until)
         self.assertEqual(eventually(list_items), {"kept"})
 
+    def test_a_refusal_counts_in_a_line_that_gives_no_event(self):
+        self.start_serve(*self.flags)
+        self.open_shop()
+        lines = "user,item,order,quantity,consent\nann,i1,1,1,granted\nann,i2,2,-1,withdrawn\n"
+        (self.root / "orders.csv").write_text(lines)
+        run_to_end([PROGRAM, "import", "events", "../orders.csv", "--home", "DE"], cwd=self.shop)
+        export = require(f"{self.edge}/v1/me/export", token=self.mint_token("ann"))
+        self.assertEqual((export["consent"]["consent"], export["events"]), ("withdrawn", []))
+
     def test_the_public_port_stays_on_loopback_until_it_has_tls_or_a_bind(self):
         def read_addresses():
             router = tomllib.loads((self.shop / "keys/router/router.toml").read_text())

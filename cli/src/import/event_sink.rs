@@ -293,7 +293,7 @@ fn row_to_message(row: EventRow) -> v1::ImportedEvent {
         consent,
         id,
         item,
-        kind: row.kind.to_owned(),
+        kind: if row.kind == EventRow::CHOICES { "" } else { row.kind }.to_owned(),
         value,
         at,
         order,

@@ -203,6 +203,35 @@ impl<'a> EventConverter<'a> {
         Ok(events)
     }
 
+    /// Returns the refusals and the child's age in a row that gives no event, because they hold for its person anyway.
+    /// A doubtful row has none, since it may belong to another domain.
+    pub(super) fn read_restrictions(&self, line: u64, cells: &RowCells<'_>) -> Option<EventRow> {
+        if self.is_sum(cells) || self.find_doubt(cells).or(self.order.doubt).is_some() {
+            return None;
+        }
+        let consent = self.read_value(cells, Consent).and_then(parse_consent);
+        let consent = consent.filter(|answer| matches!(*answer, "refused" | "withdrawn"));
+        let age_band = self.read_value(cells, Age).and_then(parse_age_band);
+        let age_band = age_band.filter(|band| !matches!(*band, "18+" | "unknown"));
+        let switched_off = self.list_switched_off(cells).unwrap_or_default();
+        if consent.is_none() && age_band.is_none() && switched_off.is_empty() {
+            return None;
+        }
+
+        let person = self.read_person(cells).ok()?;
+        Some(EventRow {
+            line,
+            person: self.file.layout.options.spell_person(person),
+            kind: EventRow::CHOICES,
+            home: self.read_value(cells, Home).map(str::to_owned),
+            region: self.read_value(cells, Region).map(str::to_owned),
+            age_band,
+            consent,
+            switched_off,
+            ..EventRow::default()
+        })
+    }
+
     /// Returns the switches that the person has turned off. One that is on permits nothing beyond the consent.
     fn list_switched_off(&self, cells: &StringRecord) -> Result<Vec<ColumnRole>, String> {
         let mut roles = Vec::new();

@@ -149,7 +149,7 @@ fn parse_line(line: u64, json: &str) -> Option<EventRow> {
         person,
         id,
         item,
-        kind: KINDS.split(' ').find(|known| *known == kind).unwrap_or("choices"),
+        kind: KINDS.split(' ').find(|known| *known == kind).unwrap_or(EventRow::CHOICES),
         at,
         home: Some(home),
         exported: Some(json.to_owned()),

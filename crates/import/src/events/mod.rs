@@ -60,7 +60,8 @@ pub struct EventOptions {
     pub variants: VariantIndex,
     /// Whether the file was written for this program. Then ids and titles stay untouched, and any number is a time.
     pub is_literal: bool,
-    /// Whether the purchases of refunded and cancelled orders are given out too. They are reported in any case.
+    /// Whether the purchases of refunded and cancelled orders are given out too, and the refusals in rows without an
+    /// event. They are reported in any case.
     pub gives_undone: bool,
     /// Whether the purchases of orders without a customer are given out, with an empty person. Else they are reported.
     pub gives_unowned: bool,
@@ -133,6 +134,11 @@ pub struct EventRow {
     /// The JSON of a line of `bailiwick export events`. It is to be sent as it is.
     #[serde(skip)]
     pub exported: Option<String>,
+}
+
+impl EventRow {
+    /// The `kind` of a row that has privacy choices or an age, and no event.
+    pub const CHOICES: &str = "choices";
 }
 
 fn write_roles<S: serde::Serializer>(roles: &[ColumnRole], to: S) -> Result<S::Ok, S::Error> {
@@ -235,10 +241,17 @@ impl EventFile {
         let mut zero_count = 0;
         let [mut people, mut respelled, mut items]: [DistinctCounter; 3] = Default::default();
         self.table.scan_rows(&mut |line, cells| {
+            let readable = cells.as_ref().ok().copied();
             let events =
                 cells.map_err(str::to_owned).and_then(|cells| converter.convert_row(line, cells));
             let events = events.inspect_err(|reason| summary.reported.add_row(line, reason));
             let events = events.unwrap_or_default();
+            if events.is_empty()
+                && self.layout.options.gives_undone
+                && let Some(row) = readable.and_then(|it| converter.read_restrictions(line, it))
+            {
+                return visit(row);
+            }
             if let Some(state) = events.first().and_then(|event| event.undone_state) {
                 let subject = if state == returns::RETURNED_LINE { "line" } else { "order" };
                 summary.reported.add_row(line, &format!("the {subject} was {state}"));
