@@ -3,6 +3,8 @@ name: bailiwick
 
 x-process: &process
   image: ${BAILIWICK_IMAGE:-bailiwick:0.8.0}
+  # A published port doesn't reach the container's loopback address. Only this machine reaches those below.
+  environment: {BAILIWICK_ROUTER_LISTEN: "0.0.0.0:8080"}
   restart: unless-stopped
   read_only: true
   tmpfs: [/tmp]

@@ -9,6 +9,8 @@ services:
     command: [serve, --location, "${BAILIWICK_LOCATION:?name the place of this machine, such as DE}", --host, 127.0.0.1]
     # The AWS_ variables of a bucket. The file keeps them for a start from another shell.
     env_file: [{path: serve.env, required: false}]
+    # A published port doesn't reach the container's loopback address.
+    environment: {BAILIWICK_ROUTER_LISTEN: "0.0.0.0:8080"}
     working_dir: /srv/bailiwick
     volumes:
       - pki:/srv/bailiwick/pki

@@ -84,6 +84,8 @@ spec:
             - --invitation-file=/run/secrets/invitation
             {{- if $isNode }}
             - --host=$(POD_NAME).{{ include "bailiwick.hostSuffix" $ }}
+            {{- else }}
+            - --bind=0.0.0.0
             {{- end }}
           env:
             - name: POD_NAME
