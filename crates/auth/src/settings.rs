@@ -77,8 +77,8 @@ pub struct RawTokens {
     /// Another issuer whose users these tokens name: equal `sub`s are then one user. Without it, an issuer has its own.
     #[schemars(example = &"https://old-login.example.org")]
     users_of: Option<String>,
-    /// The scopes that the issuer may grant. Add those of staff only if the provider gives them to staff alone.
-    #[schemars(extend("default" = SCOPES_DEFAULT.map(TokenScope::as_str)))]
+    /// The scopes that the issuer may grant. Without it, those of users. Add those of staff only if staff alone get them.
+    #[schemars(example = ["recommend", "events", "person"])]
     scopes: Option<Vec<String>>,
     /// The text that the issuer puts before each of Bailiwick's scopes.
     #[schemars(example = &"bailiwick/")]

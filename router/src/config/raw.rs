@@ -21,7 +21,7 @@ pub struct RawConfig {
     /// The port for `/livez`, `/readyz`, `/metrics` and the console.
     #[serde(default = "RawConfig::admin_listen")]
     pub admin_listen: String,
-    /// The jurisdiction where this router runs. A request counts as made there, unless its own location is known.
+    /// The jurisdiction where this router runs. A request counts as made there, unless its location is known or signed.
     #[schemars(example = &"EU-DE")]
     pub location: String,
     /// The folder with `cert.pem` and `key.pem`. The router reads it again when it changes, and renews what `join` got.
@@ -50,8 +50,8 @@ pub struct RawConfig {
     #[schemars(example = &"/var/lib/GeoIP/GeoLite2-City.mmdb")]
     #[serde(default)]
     pub mmdb: Option<PathBuf>,
-    /// The proxies whose `X-Client-Jurisdiction` and `X-Forwarded-For` count. From anybody else,
-    /// these would let clients choose their jurisdiction.
+    /// The proxies whose `X-Client-Jurisdiction` and `X-Forwarded-For` set the location. From anybody else,
+    /// the first only adds rules, and the second is ignored.
     #[schemars(example = ["10.0.0.0/8"])]
     #[serde(default)]
     pub trusted_proxies: Vec<String>,

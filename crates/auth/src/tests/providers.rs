@@ -89,7 +89,8 @@ fn the_settings_of_the_guide_read_each_provider_s_token() {
 
 #[test]
 fn one_tenant_names_the_scopes_of_users_and_of_programs_in_two_claims() {
-    let settings = "issuer = 'tenant'\ndefault_home = 'FR'\nclaims = { scope = ['scp', 'roles'] }";
+    let settings = "issuer = 'tenant'\ndefault_home = 'FR'\nscopes = ['events', 'items:write']\n\
+                    claims = { scope = ['scp', 'roles'] }";
     for (scp, roles, expected) in [
         (json!("events"), Value::Null, "events"),
         (Value::Null, json!(["items:write"]), "items:write"),
