@@ -121,6 +121,7 @@ impl SecretPerson {
         }
         self.guests.push(name.clone());
         self.last_guest = Some((name, home));
+        self.guest_before_login = Some(guest);
         if self.model.is_child {
             self.bar_guest_slices();
             sleep(OUTBOX_DELAY).await;
@@ -150,6 +151,18 @@ impl SecretPerson {
             None => drop(world.demand(&self.open_browser(world)?, Route::Merge, request).await?),
         }
         Ok(())
+    }
+
+    /// Erases the person with a guest's token from before the login, since a later one is refused. Once that token has
+    /// ended, the account's token does it.
+    pub(super) async fn erase_as_guest(&self, world: &TwinWorld) -> Result<Value, SimError> {
+        if !self.guests.is_empty()
+            && let Some(guest) = &self.guest_before_login
+            && let Some(receipt) = world.offer(guest, Route::Erase, json!({})).await
+        {
+            return Ok(receipt);
+        }
+        world.demand(&self.open_browser(world)?, Route::Erase, json!({})).await
     }
 
     /// Notes that a child's law lets no guest of this home keep what it has abroad.

@@ -50,6 +50,8 @@ pub(super) struct SecretPerson {
     /// The guests that have logged in at this home since the last erasure.
     pub(super) guests: Vec<String>,
     pub(super) last_guest: Option<(String, UserHome)>,
+    /// The token that the last guest had before its login.
+    pub(super) guest_before_login: Option<ShopCaller>,
     pub(super) travelers: Vec<TravelingGuest>,
     old_token: Option<ShopCaller>,
     /// Whether that token is from before an erasure, and the person has permitted nothing since.
@@ -113,6 +115,7 @@ impl SecretPerson {
             model: PersonModel::new(home),
             guests: Vec::new(),
             last_guest: None,
+            guest_before_login: None,
             travelers: Vec::new(),
             old_token: None,
             is_token_void: false,
@@ -425,10 +428,13 @@ impl SecretPerson {
         world: &TwinWorld,
         channel: ActChannel,
     ) -> Result<(), SimError> {
-        let caller = self.open_channel(world, channel).await?;
         let route = if channel == ActChannel::Staff { Route::EraseUser } else { Route::Erase };
         let request = json!({"user": PERSON_ID, "home": self.model.home.place});
-        let receipt = world.demand(&caller, route, request).await?;
+        let receipt = if channel == ActChannel::Guest {
+            self.erase_as_guest(world).await?
+        } else {
+            world.demand(&self.open_channel(world, channel).await?, route, request).await?
+        };
         self.last_erasure =
             (channel == ActChannel::Browser).then(|| text_at(&receipt, "/id").to_owned());
         self.model.change_fates(|_| Fate::Erased);
