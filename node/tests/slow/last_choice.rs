@@ -323,7 +323,7 @@ async fn nothing_is_linked_trained_on_or_advertised_against_the_last_word() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_whose_clock_is_behind_refuses_no_erasure_for_good() {
+async fn a_node_whose_clock_is_behind_refuses_no_erasure() {
     let world = TestCluster::with_one_node().await;
     let lag = Duration::from_secs(20);
     let users = &world.services(TestCluster::of_domain("us")).users;
@@ -336,16 +336,15 @@ async fn a_node_whose_clock_is_behind_refuses_no_erasure_for_good() {
     assert_ne!(superseded, tonic::Code::Unavailable);
 
     world.set_clocks_back(lag);
-    let refusal = erase(chosen_ms + 1).await.unwrap_err();
-    assert_eq!(refusal.code(), tonic::Code::Unavailable, "{refusal}");
-    assert!(refusal.message().contains("this node's clock"), "{refusal}");
-    world.pass(lag);
     erase(chosen_ms + 1).await.unwrap();
+    world.pass(lag);
+    let asking = request(anna(chosen_ms + 2), v1::GetConsentRequest::default());
+    assert_eq!(users.get_consent(asking).await.unwrap().into_inner().consent, "none");
     world.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_desk_of_a_node_whose_clock_is_behind_refuses_no_erasure_for_good() {
+async fn the_desk_of_a_node_whose_clock_is_behind_refuses_no_erasure() {
     let world = TestCluster::with_one_node().await;
     let lag = Duration::from_secs(20);
     let users = &*world.services(TestCluster::of_domain("us")).users;
@@ -362,10 +361,9 @@ async fn the_desk_of_a_node_whose_clock_is_behind_refuses_no_erasure_for_good() 
     assert_eq!(erase(chosen_ms - 1).await.unwrap_err().code(), tonic::Code::FailedPrecondition);
 
     world.set_clocks_back(lag);
-    let refusal = erase(chosen_ms + 1).await.unwrap_err();
-    assert_eq!(refusal.code(), tonic::Code::Unavailable, "{refusal}");
-    assert!(refusal.message().contains("this node's clock"), "{refusal}");
-    world.pass(lag);
     assert_eq!(erase(chosen_ms + 1).await.unwrap().into_inner().found, Some(true));
+    world.pass(lag);
+    let asking = request(world.caller("anna", "US-CA", "person"), v1::GetConsentRequest::default());
+    assert_eq!(users.get_consent(asking).await.unwrap().into_inner().consent, "none");
     world.stop().await;
 }
