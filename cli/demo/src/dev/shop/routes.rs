@@ -58,7 +58,7 @@ async fn show_window(
     let query = FormFields::parse(query.unwrap_or_default().as_bytes());
     let form =
         if method == Method::POST { FormFields::parse(&body) } else { FormFields::default() };
-    let visit = ShopVisit::begin(&shop, &query, &form).await?;
+    let visit = ShopVisit::new(&shop, &query, &form)?;
     let outcome = actions::apply_click(&visit, &form).await?;
     let page = render_shop(&window::build_view(&visit, &form, outcome).await?);
     Ok(([(CONTENT_SECURITY_POLICY, CONTENT_POLICY)], Html(page)))

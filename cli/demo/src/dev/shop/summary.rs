@@ -50,6 +50,8 @@ fn summarize_decision(decision: &v1::Decision, is_personal: bool) -> String {
         format!("{} {effect}", find_text("row.visit_only"))
     } else if decision.profile_source == "home" && !is_personal {
         "Your profile was read, but it brought none of these items.".to_owned()
+    } else if decision.profile_source == "none" && decision.profile_read != "no" {
+        "The region that keeps your visit is cut off, so no profile was used.".to_owned()
     } else if variant == "session_only" {
         // The shop sends no session.
         find_text("variant.contextual").to_owned()
@@ -71,11 +73,13 @@ mod tests {
         for (source, is_personal, expected) in [
             ("home", true, "Ranked by what you liked and did."),
             ("home", false, "Your profile was read, but"),
+            ("none", false, "so no profile was used"),
             ("visitor_slice", true, "Only your visit counts here. Ranked by what you did here."),
             ("visitor_slice", false, "Only your visit counts here. It brought none"),
         ] {
             let decision = v1::Decision {
                 variant: "profile_std".into(),
+                profile_read: "edge".into(),
                 profile_source: source.into(),
                 ..v1::Decision::default()
             };

@@ -10,6 +10,7 @@ use jiff::civil::Date;
 use jiff::tz::TimeZone;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tokio::sync::OnceCell;
 
 use super::aisle::{Aisle, ShopPage};
 use super::form::{FormFields, encode_component};
@@ -29,8 +30,8 @@ pub(super) struct ShopVisit<'a> {
     pub(super) home_edge: &'a ShopEdge,
     pub(super) sends_gpc: bool,
     token: String,
-    /// `None` while the edge reaches no node, and so lists no edges.
-    routing: Option<Visit>,
+    /// It begins with the first request, because the click before that may bring the first node back.
+    routing: OnceCell<Visit>,
 }
 
 /// The outcome of a request that may have gone to several edges.
@@ -51,7 +52,7 @@ fn read_today() -> Date {
 
 impl<'a> ShopVisit<'a> {
     /// A clicked button wins over the URL. A newly chosen person starts at home.
-    pub(super) async fn begin(
+    pub(super) fn new(
         shop: &'a Shop,
         query: &FormFields,
         form: &FormFields,
@@ -81,7 +82,6 @@ impl<'a> ShopVisit<'a> {
         };
         let sends_gpc = form.get("gpc").or(kept_query.get("gpc")) == Some("on");
         let token = shop.tokens.mint_user_token(&person.subject, &person.home, person.age_band)?;
-        let routing = Visit::begin(&edge.client).await.ok();
         Ok(Self {
             shop,
             content,
@@ -92,7 +92,7 @@ impl<'a> ShopVisit<'a> {
             home_edge,
             sends_gpc,
             token,
-            routing,
+            routing: OnceCell::new(),
         })
     }
 
@@ -115,7 +115,9 @@ impl<'a> ShopVisit<'a> {
     ) -> Result<EdgeReply<'a, A>, ClientError> {
         let mut edges: Vec<&ShopEdge> = self.shop.edges.iter().collect();
         edges.sort_by_key(|edge| edge.domain != self.edge.domain);
-        let Some(routing) = &self.routing else {
+        // An edge that reaches no node lists no edges.
+        let Ok(routing) = self.routing.get_or_try_init(|| Visit::begin(&self.edge.client)).await
+        else {
             return Ok(EdgeReply { failed_edges: vec![self.edge], answer: None });
         };
 
