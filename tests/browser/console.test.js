@@ -116,7 +116,8 @@ test("a colleague sees the effect, approves and starts it", async () => {
   await follow(ben, "Drafts");
   await audit(ben, "drafts");
   await follow(ben, "EU-DE version 3");
-  await see(ben, "#effect .figures", /^0 of [1-9]\d* decisions/);
+  await ben.locator("#effect", { hasNotText: "Checking the guarantees" }).waitFor();
+  assert.match(await ben.locator("#effect").textContent(), /^0 of [1-9]\d* decisions/);
   // Lena's decision shows only among those of twenty users.
   for (let number = 1; number < 20; number++) {
     const bearer = runDev(folder, "token", "--sub", `other-${number}`).stdout.trim();
