@@ -74,7 +74,8 @@ const LATER_REQUEST_FIELDS: &[&str] = &[
     "CreateServerKeyRequest.service",
 ];
 /// The same for lists, which are left out if they are empty.
-const LATER_REQUEST_LISTS: &[&str] = &["Item.former_ids", "Item.public_attributes", "PatchItemRequest.former_ids"];
+const LATER_REQUEST_LISTS: &[&str] =
+    &["Item.former_ids", "Item.public_attributes", "PatchItemRequest.former_ids"];
 const WITH_SERVICES: [&str; 2] = ["bailiwick.v1.rs", "bailiwick.edge.v1.rs"];
 const DERIVES: &str = "#[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]";
 
