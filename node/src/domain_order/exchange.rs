@@ -14,7 +14,7 @@ use bailiwick_proto::store::{DomainLaw, DomainStatement, StatementBody};
 use prost::Message;
 use tokio::time::{Instant, sleep};
 
-use super::{DomainOrder, ORDER_TIMEOUT, is_own_matter};
+use super::{DomainOrder, is_own_matter};
 use crate::join::join_all;
 
 /// A lease is renewed at this age.
@@ -103,7 +103,7 @@ impl DomainOrder {
         let began = Instant::now();
         let asked_at = self.leases.now();
         let request = DomainLawRequest { position: self.control.view().shared_ledger.position() };
-        let call = self.mesh.call_promptly::<rpc::DomainLaw>(&node, &request, ORDER_TIMEOUT);
+        let call = self.mesh.call_promptly::<rpc::DomainLaw>(&node, &request, self.timeout);
         let DomainLaw { statements, position_min, cluster_secrets } = call.await.ok()?;
         let bundle = self.machine.trust.current();
         let is_ordered = |statement| {

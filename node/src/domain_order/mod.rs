@@ -38,8 +38,6 @@ use tokio::time::{Instant, timeout};
 use crate::machine::LocalMachine;
 use crate::shards::{UserShard, UserShards};
 
-/// The time limit of a read or a write of the domain's order.
-const ORDER_TIMEOUT: Duration = Duration::from_secs(2);
 const PASS_INTERVAL: Duration = Duration::from_secs(1);
 /// A command is built again at most this often. Each time, another node was faster.
 const ATTEMPTS_MAX: usize = 10;
@@ -55,6 +53,8 @@ pub struct DomainOrder {
     pub(crate) mesh: Arc<Mesh>,
     pub(crate) machine: Arc<LocalMachine>,
     pub(crate) clock: Clock,
+    /// The time limit of a read or a write of the domain's order.
+    pub(crate) timeout: Duration,
     pub(crate) cursor: tokio::sync::Mutex<OrderCursor>,
     /// The time at which the adopted answer of each other domain was asked for.
     pub(crate) asked_at: Mutex<BTreeMap<DomainId, Instant>>,
@@ -111,7 +111,7 @@ impl DomainOrder {
             }
             Ok::<_, Failure>(cursor.last.as_ref().map_or(0, |last| last.number + 1))
         };
-        timeout(ORDER_TIMEOUT, read).await.ok().and_then(Result::ok).ok_or_else(|| {
+        timeout(self.timeout, read).await.ok().and_then(Result::ok).ok_or_else(|| {
             Failure::unavailable(format!(
                 "group {}, which orders this domain's policy changes, has no quorum",
                 shard.group.id()
@@ -126,7 +126,7 @@ impl DomainOrder {
     ) -> Result<(), Failure> {
         let began = Instant::now();
         let asked_at = self.leases.now();
-        shard.group.read_barrier(ORDER_TIMEOUT).await?;
+        shard.group.read_barrier(self.timeout).await?;
         let learning = shard.group.read(read_home_learning).await?;
         let first = cursor.last.as_ref().map_or(0, |last| last.number);
         let mut rows = shard.group.read(|rows| read_statements(rows, first)).await?;
@@ -184,7 +184,7 @@ impl DomainOrder {
             let command = shard.builder.encode_command(change, (self.clock)());
             let command = command.get_local(&self.local_domain).map_err(Failure::broken)?.clone();
             match CommandOutcome::decode(
-                &shard.group.propose(command, ORDER_TIMEOUT).await?.outcome,
+                &shard.group.propose(command, self.timeout).await?.outcome,
             ) {
                 Err(refusal) if refusal.code == UsersRefusal::Late => continue,
                 outcome => outcome?,
@@ -246,7 +246,7 @@ impl DomainOrder {
                 continue;
             }
             // The leader may stand in another domain, so only this node's own refusal counts.
-            self.client.group.read_barrier(ORDER_TIMEOUT).await?;
+            self.client.group.read_barrier(self.timeout).await?;
             let shared = Arc::clone(&self.control.view().shared_ledger);
             if shared.find_position(&statement.signature).is_some() {
                 return passed;

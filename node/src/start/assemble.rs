@@ -378,6 +378,7 @@ impl StartContext<'_> {
             mesh: Arc::clone(&self.mesh),
             machine: Arc::clone(&self.machine),
             clock: Arc::clone(&context.clock),
+            timeout: context.time_limits.write_timeout,
             cursor: Default::default(),
             asked_at: Default::default(),
             listed_at: Default::default(),

@@ -6,7 +6,6 @@ mod rollout;
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_ledger::{Ledger, StaffAction, StaffStatement};
@@ -27,9 +26,6 @@ use super::ServiceContext;
 use super::grpc::RpcResult;
 use crate::service::grpc_service::grpc_service;
 use crate::upkeep::Upkeep;
-
-/// The time limit for asking the control group's leader.
-const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Takes signed statements, and reports the state of the law.
 pub struct LawService {
@@ -149,7 +145,7 @@ impl LawService {
         let LawRollout { client, order, .. } = &*self.rollout;
         let has_own_order = order.leases.has_own_order();
         // A suspension begins with this read, so a cut must not hold it up.
-        let within = if has_own_order { BARRIER_TIMEOUT / 4 } else { BARRIER_TIMEOUT };
+        let within = if has_own_order { order.timeout / 4 } else { order.timeout };
         let shared = (!order.leases.is_alone()).then(|| client.group.read_barrier(within));
         join(
             OptionFuture::from(shared),
@@ -196,7 +192,7 @@ impl LawService {
         if !(self.rollout.order.leases.has_own_order() && ledger.has_staff(self.context.domain()))
             || matches!(&action, StaffAction::Activate { draft } if ledger.concerns_others(draft))
         {
-            group.read_barrier(BARRIER_TIMEOUT).await.map_err(unconfirmed)?;
+            group.read_barrier(self.rollout.order.timeout).await.map_err(unconfirmed)?;
         }
         group.require_log_version(LogVersion::LEDGER)?;
         let turn = self.rollout.staff_turn.lock().await;
@@ -206,7 +202,7 @@ impl LawService {
         drop(turn);
         if matches!(action, StaffAction::Activate { .. } | StaffAction::Suspend { .. }) {
             // If it takes longer, the answer says `spreading`.
-            let within = BARRIER_TIMEOUT + group.travel_time();
+            let within = self.rollout.order.timeout + group.travel_time();
             let _ = tokio::time::timeout(within, self.rollout.settle_changes()).await;
         }
         Ok((id, action))
