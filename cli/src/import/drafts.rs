@@ -16,7 +16,7 @@ pub(super) const DRAFT_DATE: &str = "9999-01-01T00:00:00Z";
 
 /// The drafts of a file, and those of the catalog.
 #[derive(Default)]
-pub(super) struct Drafts {
+pub(super) struct DraftItems {
     in_file: BTreeSet<String>,
     in_catalog: BTreeSet<String>,
     /// Whether any row has a status, or changes a time of publication.
@@ -25,7 +25,7 @@ pub(super) struct Drafts {
     pub(super) withdrawn_count: u64,
 }
 
-impl Drafts {
+impl DraftItems {
     pub(super) fn add_item(&mut self, patch: &v1::PatchItemRequest, is_published: Option<bool>) {
         self.has_publication |= is_published.is_some() || patch.published_at.is_some();
         if is_published == Some(false) {

@@ -56,6 +56,8 @@ pub(crate) enum ImportError {
     NothingImported(String),
     #[error("some rows are left out until you decide, because {0}")]
     OpenDoubt(String),
+    #[error("the other rows are stored, but some refusals are not; {0}")]
+    UnsentRefusals(String),
 }
 
 /// The place at which a stopped import goes on.

@@ -24,6 +24,7 @@ use super::retrying_client::{ClusterClients, RetryingClient};
 const CALL_ROWS_MAX: usize = 5000;
 const CALL_ROWS_MIN: usize = 100;
 const SEVERAL_HOMES: &str = "the person's rows name homes in several domains; correct them, or use `--column home=` and --home";
+const REFUSAL_WITHOUT_HOME: &str = "a refusal or a child's age can only go to the person's home domain, so give all rows of that person one home";
 
 pub(super) struct EventSink {
     homes: HomeDirectory,
@@ -39,6 +40,8 @@ pub(super) struct EventSink {
     pub(super) catalog: CatalogCheck,
     pub(super) stored: StoredEvents,
     pub(super) left_out: RowReport,
+    /// The rows with a refusal that was not sent, because its person may live in any domain.
+    pub(super) unsent_refusals: RowReport,
 }
 
 impl EventSink {
@@ -74,6 +77,7 @@ impl EventSink {
             catalog,
             stored: StoredEvents::default(),
             left_out: RowReport::default(),
+            unsent_refusals: RowReport::default(),
         })
     }
 
@@ -83,6 +87,18 @@ impl EventSink {
             rows.iter().filter_map(|(_, own)| self.homes.find_domain(own.home.as_ref()));
         let first = domains.next();
         domains.any(|domain| Some(domain) != first)
+    }
+
+    /// Reports the rows of a buyer whose domain is not known. Even the id must not go to a wrong one.
+    fn leave_out_buyer(&mut self, rows: &[NumberedEvent]) {
+        for (line, event) in rows {
+            if event.of.is_none() && !lacks_home(event) {
+                self.left_out.add_row(*line, SEVERAL_HOMES);
+            }
+            if has_restriction(event) {
+                self.unsent_refusals.add_row(*line, REFUSAL_WITHOUT_HOME);
+            }
+        }
     }
 
     async fn collect_events(&mut self, events: Vec<NumberedEvent>) -> Result<(), ImportError> {
@@ -105,10 +121,8 @@ impl EventSink {
         let mut buyers = Vec::new();
         for buyer in part.buyers.into_values() {
             let rows = buyer.decode_events()?;
-            if self.has_several_homes(&rows) {
-                for (line, _) in rows.iter().filter(|(_, own)| own.of.is_none()) {
-                    self.left_out.add_row(*line, SEVERAL_HOMES);
-                }
+            if self.has_several_homes(&rows) || rows.iter().all(|(_, own)| lacks_home(own)) {
+                self.leave_out_buyer(&rows);
                 continue;
             }
             for (_, event) in rows.iter().filter(|(_, own)| !own.person.is_empty()) {
@@ -121,6 +135,7 @@ impl EventSink {
         let mut events = Vec::new();
         for buyer in buyers {
             let mut rows = buyer.decode_events()?;
+            fill_in_homes(&mut rows);
             spread_strictest(&mut rows);
             for (_, event) in &mut rows {
                 let former = event.former.as_mut().and_then(|former| former.order.as_mut());
@@ -215,12 +230,41 @@ impl BatchSink for EventSink {
     }
 }
 
+fn lacks_home(event: &v1::ImportedEvent) -> bool {
+    event.home() == EventRow::UNKNOWN_HOME
+}
+
+fn is_refusal(consent: &str) -> bool {
+    matches!(consent, "refused" | "withdrawn")
+}
+
+/// Returns whether a row has a refusal or a child's age.
+fn has_restriction(event: &v1::ImportedEvent) -> bool {
+    let is_off = |switches: &v1::PurposeSwitches| {
+        switches.advertising() == "off" || switches.notification() == "off"
+    };
+    is_refusal(event.consent())
+        || event.toggle() == "off"
+        || event.sensitive() == "no"
+        || event.purposes.as_ref().is_some_and(is_off)
+        || !matches!(event.age_band(), "" | "18+" | "unknown")
+}
+
+/// Sends the refusals from a person's rows without a home to the home of that person's other rows.
+fn fill_in_homes(rows: &mut [NumberedEvent]) {
+    let Some((_, located)) = rows.iter().find(|(_, own)| !lacks_home(own)) else { return };
+    let home = located.home.clone();
+    for (_, own) in rows.iter_mut().filter(|(_, own)| lacks_home(own)) {
+        own.home.clone_from(&home);
+    }
+}
+
 /// Writes the youngest age and any refusal into all rows of one person, since they may need several calls.
 fn spread_strictest(rows: &mut [NumberedEvent]) {
     let ages = rows.iter().filter_map(|(_, own)| own.age_band.as_deref()?.parse::<AgeBand>().ok());
     let youngest = ages.filter(|age| *age != AgeBand::Unknown).min_by_key(|age| age.lower_bound());
     let mut consents = rows.iter().filter_map(|(_, own)| own.consent.clone());
-    let refusal = consents.rfind(|consent| matches!(consent.as_str(), "refused" | "withdrawn"));
+    let refusal = consents.rfind(|consent| is_refusal(consent));
     let is_any = |has: fn(&v1::ImportedEvent) -> bool| rows.iter().any(|(_, own)| has(own));
     let is_switched_off = is_any(|own| own.toggle() == "off");
     let refuses_sensitive = is_any(|own| own.sensitive() == "no");

@@ -125,12 +125,17 @@ fn send_file(
     summary.notes.extend(sink.catalog.to_notes());
     let sent = StoredEvents { left_out: sink.left_out.row_count(), ..sink.stored };
     summary.reported.add_report(sink.left_out);
-    output.show_summary(&summary, ImportOutcome::Events(sent))
+    let shown = output.show_summary(&summary, ImportOutcome::Events(sent));
+    match sink.unsent_refusals.to_sentences().pop() {
+        Some(lines) => Err(ImportError::UnsentRefusals(lines)),
+        None => shown,
+    }
 }
 
 /// Visits the events with their homes as codes, and with the defaults of the flags.
 ///
-/// Also returns the rows without a usable home. Only a dry run visits them, since it needs no `--home`.
+/// Also returns the rows without a usable home. A dry run visits them whole, since it needs no `--home`. Otherwise only
+/// their refusals are visited.
 fn visit_events(
     file: &EventInput,
     args: &EventArgs,
@@ -142,14 +147,20 @@ fn visit_events(
     let now = jiff::Timestamp::now().to_string();
     let summary = file.read_events(|row| {
         let home = decide_home(&row, file, args);
-        if let (Err(reason), None) = (&home, row.undone_state) {
+        // The reader has reported a line of which only the refusals remain.
+        let is_reported =
+            row.undone_state.is_some() || row.kind == EventRow::CHOICES && row.exported.is_none();
+        if let (Err(reason), false) = (&home, is_reported) {
             homeless.add_row(row.line, reason);
         }
         if args.common.dry_run && row.at.as_ref().is_some_and(|at| *at > now) {
             future.add_row(row.line, "the time is in the future; check --dates and --time-zone");
         }
         let result = match home {
-            Err(_) if !args.common.dry_run => Ok(()),
+            Err(_) if !args.common.dry_run => {
+                let home = Some(EventRow::UNKNOWN_HOME.to_owned());
+                EventRow { home, ..row }.into_restrictions().map_or(Ok(()), &mut visit)
+            }
             home => visit(EventRow {
                 home: home.unwrap_or_default(),
                 region: None,

@@ -11,7 +11,7 @@ use super::args::ItemArgs;
 use super::batches::{BatchSender, BatchSink, break_on_error, find_file_line};
 use super::call_size::CallSize;
 use super::dev_variants;
-use super::drafts::Drafts;
+use super::drafts::DraftItems;
 use super::error::ImportError;
 use super::full_export::{check_missing_share, hide_missing_items, release_moved_skus};
 use super::item_patch::row_to_patch;
@@ -107,7 +107,7 @@ pub(super) fn import_items(
     }
     output.show_interpretation(&args.file, &file.interpretation())?;
     let mut attributes = FileAttributes::default();
-    let mut drafts = Drafts::default();
+    let mut drafts = DraftItems::default();
     let mut summary = visit_items(&file, flags, |row| {
         if clients.is_none() {
             output.show_row(FileRow::Item(&row))?;

@@ -90,6 +90,37 @@ async fn rows_of_another_domain_are_counted_and_reach_no_node() {
 }
 
 #[tokio::test]
+async fn a_withdrawal_in_a_row_that_is_left_out_goes_to_its_person_s_home() {
+    for file in [
+        "user,item,country,consent\nanna,tent,DE,granted\nanna,mug,,withdrawn\n",
+        "user,item,country,consent\nanna,tent,DE,granted\nanna,mug,Atlantis,withdrawn\n",
+        "user,item,country,consent,is_minor\nanna,mug,DE,withdrawn,yes\nbert,mug,DE,,no\n",
+    ] {
+        let (_, sent) = upload_orders(file.as_bytes(), json!({})).await;
+        let rows = serde_json::Deserializer::from_str(&sent).into_iter::<Value>();
+        let rows: Vec<_> = rows.flatten().filter(|row| row["person"] == "anna").collect();
+        assert!(!rows.is_empty(), "{file}");
+        for row in rows {
+            assert_eq!([&row["home"], &row["consent"]], ["EU-DE", "withdrawn"], "{file}");
+            assert_ne!(row["item"], "mug", "{file}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_withdrawal_without_one_home_goes_nowhere_and_fails_the_import() {
+    for (rows, lines) in
+        [("anna,tent,,withdrawn\n", "line 3"), ("anna,tent,DE,\nanna,mug,US,withdrawn\n", "line 4")]
+    {
+        let file = format!("user,item,country,consent\nbert,mug,DE,granted\n{rows}");
+        let (report, sent) = upload_orders(file.as_bytes(), json!({})).await;
+        assert!(sent.contains("bert") && !sent.contains("anna"), "{sent}");
+        let problem = report.problem.unwrap();
+        assert!(problem.contains("some refusals are not") && problem.contains(lines), "{problem}");
+    }
+}
+
+#[tokio::test]
 async fn a_refusal_offers_the_columns_and_a_choice_answers_it() {
     let file = b"customer_id,quantity,zork\nanna,1,tent\n";
     let (report, _) = upload_orders(file, json!({})).await;

@@ -98,10 +98,12 @@ impl<'a> EventConverter<'a> {
         Some((self.row_number, line))
     }
 
+    /// Returns the row's first doubt. One about the home comes first, since it decides where the row may go.
     fn find_doubt(&self, cells: &StringRecord) -> Option<&'a PersonDoubt> {
         let layout = &self.file.layout;
         let is_open = |own: &&PersonDoubt| layout.columns.read_value(cells, own.role).is_none();
-        layout.doubts.iter().filter(is_open).find(|own| own.is_doubtful(cells))
+        let doubts = layout.doubts.iter().filter(is_open).filter(|own| own.is_doubtful(cells));
+        doubts.min_by_key(|own| own.role != Home)
     }
 
     pub(super) fn convert_row(
@@ -204,32 +206,28 @@ impl<'a> EventConverter<'a> {
     }
 
     /// Returns the refusals and the child's age in a row that gives no event, because they hold for its person anyway.
-    /// A doubtful row has none, since it may belong to another domain.
     pub(super) fn read_restrictions(&self, line: u64, cells: &RowCells<'_>) -> Option<EventRow> {
-        if self.is_sum(cells) || self.find_doubt(cells).or(self.order.doubt).is_some() {
+        if self.is_sum(cells) {
             return None;
         }
-        let consent = self.read_value(cells, Consent).and_then(parse_consent);
-        let consent = consent.filter(|answer| matches!(*answer, "refused" | "withdrawn"));
-        let age_band = self.read_value(cells, Age).and_then(parse_age_band);
-        let age_band = age_band.filter(|band| !matches!(*band, "18+" | "unknown"));
-        let switched_off = self.list_switched_off(cells).unwrap_or_default();
-        if consent.is_none() && age_band.is_none() && switched_off.is_empty() {
-            return None;
-        }
-
-        let person = self.read_person(cells).ok()?;
-        Some(EventRow {
+        let layout = &self.file.layout;
+        let mut doubts = self.find_doubt(cells).into_iter().chain(self.order.doubt);
+        let home = if doubts.any(|doubt| doubt.role == Home) {
+            Some(EventRow::UNKNOWN_HOME)
+        } else {
+            self.read_value(cells, Home)
+        };
+        let row = EventRow {
             line,
-            person: self.file.layout.options.spell_person(person),
-            kind: EventRow::CHOICES,
-            home: self.read_value(cells, Home).map(str::to_owned),
+            person: layout.options.spell_person(self.read_person(cells).ok()?),
+            home: home.map(str::to_owned),
             region: self.read_value(cells, Region).map(str::to_owned),
-            age_band,
-            consent,
-            switched_off,
+            age_band: self.read_value(cells, Age).and_then(parse_age_band),
+            consent: self.read_value(cells, Consent).and_then(parse_consent),
+            switched_off: self.list_switched_off(cells).unwrap_or_default(),
             ..EventRow::default()
-        })
+        };
+        row.into_restrictions()
     }
 
     /// Returns the switches that the person has turned off. One that is on permits nothing beyond the consent.

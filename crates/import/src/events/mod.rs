@@ -139,6 +139,27 @@ pub struct EventRow {
 impl EventRow {
     /// The `kind` of a row that has privacy choices or an age, and no event.
     pub const CHOICES: &str = "choices";
+    /// The `home` of a row whose country is missing or in doubt. It names no jurisdiction.
+    pub const UNKNOWN_HOME: &str = "?";
+
+    /// Returns only the row's refusals and a child's age, if it has any. They hold even if its event is left out.
+    pub fn into_restrictions(self) -> Option<Self> {
+        let Self { line, person, home, region, switched_off, .. } = self;
+        let consent = self.consent.filter(|answer| matches!(*answer, "refused" | "withdrawn"));
+        let age_band = self.age_band.filter(|band| !matches!(*band, "18+" | "unknown"));
+        let has_any = consent.is_some() || age_band.is_some() || !switched_off.is_empty();
+        (has_any && !person.is_empty()).then(|| Self {
+            line,
+            person,
+            kind: Self::CHOICES,
+            home,
+            region,
+            age_band,
+            consent,
+            switched_off,
+            ..Self::default()
+        })
+    }
 }
 
 fn write_roles<S: serde::Serializer>(roles: &[ColumnRole], to: S) -> Result<S::Ok, S::Error> {
