@@ -383,6 +383,13 @@ class LaterDays(ServeStory):
         self.shop, self.edge = shop, edge
         self.assertTrue(self.lacks_only_a_router_in_us())
 
+    def refuse_copy_on(self, machine):
+        # The node runs, so files can vanish meanwhile.
+        with suppress(shutil.Error):
+            shutil.copytree(self.shop, self.root / "copy", symlinks=True)
+        flags = ["--dir", "../copy", "--host", machine, "--port", 8480]
+        self.assert_refused("make a trial.*--moved", *flags, launch=self.net.command(machine))
+
     def test_it_grows_to_three_nodes_and_a_second_domain_under_load(self):
         self.start_on("a", "--edge", "http://a:8080", "--backup", "../backup")
         self.open_shop_on("a")
@@ -396,6 +403,7 @@ class LaterDays(ServeStory):
         self.net.join("d", self.run_command("cluster", "invite", *first))
         eventually(self.lacks_only_a_router_in_us)
         self.try_restore_on("t")
+        self.refuse_copy_on("t")
         load.finish()
         self.assertTrue(self.run_command("key", "create", "mail").startswith("bwk_eu_"))
 

@@ -72,6 +72,9 @@ pub(crate) struct StandaloneArgs {
     /// Only try the restore, as for staging: never write to the backup, and call no node of the real cluster.
     #[arg(long, requires = "restore", help_heading = "With --restore")]
     pub(super) trial: bool,
+    /// State that this folder was moved, as to another disk, and that its original will never start again.
+    #[arg(long)]
+    pub(super) moved: bool,
     /// Only set the folder up, for a service that starts afterwards.
     #[arg(long)]
     pub(super) no_serve: bool,

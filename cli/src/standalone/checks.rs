@@ -167,6 +167,18 @@ impl ServePlan {
         }
     }
 
+    /// Keeps a copied node from joining the real cluster, where it would vote and store data under its original's name.
+    fn check_copy(&self) -> CheckResult {
+        let is_unconfirmed = self.is_new_copy && !self.args.moved;
+        if is_unconfirmed && !is_trial(&self.folder.data_dir()) && self.operator.has_grown()? {
+            return refuse(
+                "this folder is a copy of a node that would call the other nodes of the real cluster: \
+                 for staging, make a trial as in docs/guides/staging.md; if you have moved the folder, add --moved",
+            );
+        }
+        Ok(())
+    }
+
     /// Keeps a start with one of the three folders missing from founding a second, empty domain.
     fn check_folders(&self) -> CheckResult {
         let Self { folder, domain, operator, .. } = self;
@@ -183,7 +195,7 @@ impl ServePlan {
             ));
         }
         if self.is_set_up() {
-            return Ok(());
+            return self.check_copy();
         }
         let has_served = folder.operator_key_file().exists() || operator.is_founded()?;
         if has_served && !self.has_data() && !self.args.restore {
