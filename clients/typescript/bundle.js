@@ -26,7 +26,9 @@ const { outputFiles } = await build({
 });
 // Unlike esbuild, terser inlines functions with one caller. ASCII reads the same in a page of any encoding.
 const format = { preamble: BANNER, ascii_only: true };
-const { code: text } = await minify(outputFiles[0].text, { ecma: 2022, compress: { passes: 2 }, format });
+// No function of the bundle is called with `new`, or asked for its `length`.
+const compress = { passes: 2, keep_fargs: false, unsafe_arrows: true, unsafe_methods: true };
+const { code: text } = await minify(outputFiles[0].text, { ecma: 2022, compress, format });
 if (text.length > BYTES_MAX) throw new Error(`row.js has ${text.length} bytes, over ${BYTES_MAX}`);
 
 if (!process.argv.includes("--check")) {

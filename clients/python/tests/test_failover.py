@@ -5,6 +5,7 @@ import threading
 import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
+import httpx
 import pytest
 
 from bailiwick import Client, Token, UnavailableError
@@ -207,3 +208,25 @@ def test_a_fallback_locates_a_visit_only_by_its_address(cluster, has_geoip, expe
 def test_a_key_states_no_visit(cluster):
     cluster.connect("eu-1", key=KEY).recommend()
     assert cluster.locations == [None]
+
+
+@pytest.mark.parametrize("key", [None, KEY])
+def test_no_secret_goes_from_https_to_an_edge_without_tls_unless_it_is_configured(key):
+    def list_served(*urls):
+        served = []
+
+        def answer(request):
+            if request.url.path == "/v1/edges":
+                edges = [{"domain": "eu", "url": url} for url in ("https://a.test", "http://b.test")]
+                return httpx.Response(200, json={"edges": edges, "location": "EU-DE"})
+            served.append(request.url.host)
+            return httpx.Response(503, json={"error": {"kind": "unavailable", "message": "down"}})
+
+        client = Client(urls, key, retries=0, transport=httpx.MockTransport(answer))
+        user = client.for_user("anna", home="DE") if key else client.for_token(Token("t", "", None))
+        with pytest.raises(UnavailableError):
+            user.recommend()
+        return served
+
+    assert list_served("https://a.test") == ["a.test"]
+    assert list_served("https://a.test", "http://b.test") == ["a.test", "b.test"]

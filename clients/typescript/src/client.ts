@@ -1,6 +1,7 @@
 import { deferWhilePrerendering, isCrawler } from "./audience.js";
 import createClient, { type Client } from "openapi-fetch";
 
+import { isRefusal, listAnswers, selectRefusals } from "./choices.js";
 import { DeviceStore } from "./device.js";
 import { PublicDocuments } from "./documents.js";
 import { BailiwickError, hasKind, isTransient } from "./error.js";
@@ -140,8 +141,11 @@ export class Bailiwick extends EventTarget {
       this.#forgetPersonalData();
       this.#outbox.discard((event) => !isBlock(event) && !isUnblock(event));
       if (choice.consent === "withdrawn") this.setStorageConsent(false);
+    } else if (listAnswers(choice).every(isRefusal)) {
+      // A refusal must not wait for events, whose edge may be down.
+      this.#forgetLists();
     } else {
-      if (Object.values(choice.purposes ?? {}).includes("off")) this.#forgetLists();
+      if (listAnswers(choice).some(isRefusal)) await this.setConsent(selectRefusals(choice));
       // Events from before a consent must not arrive under it.
       await this.flush();
     }

@@ -203,7 +203,10 @@ export class EdgeDirectory {
     const list = (await response.json()) as EdgeList;
     // A router that has reached no node yet lists nothing.
     if (!list.edges.length && this.#domains?.size) throw new Error();
-    return { ...list, source };
+    // An edge without TLS would get the secret in clear text.
+    const isSafe = ({ url }: ListedEdge) =>
+      url.startsWith("https:") || !source.startsWith("https:") || this.#configured.includes(trimSlash(url));
+    return { ...list, edges: list.edges.filter(isSafe), source };
   };
 
   /** Without GeoIP a router names the place where it runs. So one that only stands in for the first must not count. */

@@ -38,6 +38,7 @@ export class FakeCluster {
   /** Answers for the next calls. An error is thrown, and a promise delays the answer. */
   script = [];
   down = new Set();
+  edges = EDGES;
   location = "US-NY";
   eventEdge = EU;
   codes = ["BASIS_CONSENT"];
@@ -82,7 +83,7 @@ export class FakeCluster {
   };
 
   #listEdges() {
-    return { edges: EDGES, location: this.location, visit_location: `${this.location}.signed` };
+    return { edges: this.edges, location: this.location, visit_location: `${this.location}.signed` };
   }
 
   #answer(path, body) {

@@ -90,6 +90,7 @@ test("the switch of a purpose is set and read, and opts out of nothing else", as
   const purposes = { advertising: "off" };
   await client.setConsent({ purposes });
   assert.deepEqual(cluster.listCalls("/v1/me/consent")[0].body, { purposes });
+  await client.flush();
   assert.equal(cluster.listCalls("/v1/events").length, 1);
   cluster.script = [Response.json({ purposes })];
   assert.deepEqual((await client.api.GET("/v1/me/consent")).data.purposes, purposes);

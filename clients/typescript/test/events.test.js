@@ -76,6 +76,20 @@ test("events from before a consent arrive before it", async (t) => {
   );
 });
 
+test("a refusal does not wait for events, and a permission beside it does", async (t) => {
+  const cluster = new FakeCluster(t);
+  const client = cluster.connect();
+  const refusals = { sensitive: "no", purposes: { advertising: "off" } };
+  const both = { consent: "granted", sensitive: "no", purposes: { advertising: "off", notification: "on" } };
+  client.track(VIEW);
+  await client.setConsent(refusals);
+  await client.setConsent(both);
+  assert.deepEqual(
+    cluster.calls.map(({ path, body }) => (path === "/v1/events" ? "events" : body)),
+    [refusals, refusals, "events", both],
+  );
+});
+
 test("a guest sends only reactions, and keeps blocks as exclude", async (t) => {
   const cluster = new FakeCluster(t);
   const client = cluster.connect({ token: undefined });

@@ -191,3 +191,15 @@ test("a shop that was read can be changed and written, and a refusal names its f
   assert.deepEqual([read.method, write.method, write.body], ["GET", "PUT", changed]);
   await assert.rejects(client.putShop({ name: "" }), { kind: "invalid", field: "name" });
 });
+
+test("no token goes from https to an edge without TLS, unless it is configured", async (t) => {
+  const cluster = new FakeCluster(t);
+  const plain = "http://us.test";
+  cluster.edges = [
+    { domain: "us", url: plain },
+    { domain: "eu", url: EU },
+  ];
+  await cluster.connect().recommend();
+  await cluster.connect({ edges: [EU, plain] }).recommend();
+  assert.deepEqual(listEdges(cluster), [EU, plain]);
+});

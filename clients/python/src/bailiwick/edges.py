@@ -153,9 +153,9 @@ class EdgePool:
             raise response_to_error(response)
         try:
             answer = response.json()
-            edges = answer["edges"]
+            edges = [edge for edge in answer["edges"] if self._is_safe(edge["url"], url)]
             domains = {edge["url"].rstrip("/"): edge["domain"] for edge in edges}
-        except (ValueError, LookupError, TypeError):
+        except (ValueError, LookupError, TypeError, AttributeError):
             raise BailiwickError(f"{url} is no router of Bailiwick") from None
         # A router that has reached no node yet lists nothing.
         if self._domains and not domains:
@@ -171,6 +171,11 @@ class EdgePool:
         now = time.monotonic()
         has_failure = max(self._avoid_until.copy().values(), default=0) > now
         self._refresh_at = now + (RECHECK_S if has_failure else LIST_LIFE_S)
+
+    def _is_safe(self, edge: str, source: str) -> bool:
+        """Returns false for a step from HTTPS to HTTP, which would send secrets in clear text."""
+        is_downgrade = source.startswith("https:") and not edge.startswith("https:")
+        return not is_downgrade or edge.rstrip("/") in self._urls
 
     def _can_locate(self, url: str, answer: Mapping[str, Any]) -> bool:
         """Returns whether a router's answer gives the location of the visit.
