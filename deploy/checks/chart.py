@@ -115,6 +115,8 @@ def check_pods() -> None:
         values = {"image": {"tag": tag}, "router": {"env": {"RUST_LOG": "info"}}}
         [router] = render_pod(values, "eu-west-router")["containers"]
         assert (delay in router["env"]) == knows_delay, f"the tag {tag!r} gets {router['env']}"
+        admin = {"name": "BAILIWICK_ROUTER_ADMIN_LISTEN", "value": "0.0.0.0:9080"}
+        assert admin in router["env"], "probes don't reach the loopback address"
     for name, secret in (("eu-west", "vault"), ("eu-west-router", "console")):
         pod = render_pod(TWO_REGIONS, name)
         volume = {"name": "files", "secret": {"secretName": secret, "defaultMode": 0o440}}

@@ -45,6 +45,7 @@ class ContainerRunner:
             print(f"SKIP podman: the image runs unpacked instead. {' '.join(trial.stderr.split())}")
         self.config = json.loads(capture("buildah", "inspect", IMAGE))["OCIv1"]["config"]
         assert self.config["User"] == "65532:65532", "the chart expects the user 65532"
+        assert not [it for it in self.config["Env"] if "LISTEN" in it], "the image opens a port"
         self.root = Path(capture("buildah", "mount", capture("buildah", "from", IMAGE)))
 
     def start(self, role: str, invitation: Path) -> AbstractContextManager[Process]:

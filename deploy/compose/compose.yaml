@@ -4,7 +4,10 @@ name: bailiwick
 x-process: &process
   image: ${BAILIWICK_IMAGE:-bailiwick:0.8.0}
   # A published port doesn't reach the container's loopback address. Only this machine reaches those below.
-  environment: {BAILIWICK_ROUTER_LISTEN: "0.0.0.0:8080"}
+  environment:
+    BAILIWICK_ROUTER_LISTEN: 0.0.0.0:8080
+    BAILIWICK_ROUTER_ADMIN_LISTEN: 0.0.0.0:9080
+    BAILIWICK_NODE_LISTEN__ADMIN: 0.0.0.0:7200
   restart: unless-stopped
   read_only: true
   tmpfs: [/tmp]

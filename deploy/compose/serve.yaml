@@ -10,7 +10,10 @@ services:
     # The AWS_ variables of a bucket. The file keeps them for a start from another shell.
     env_file: [{path: serve.env, required: false}]
     # A published port doesn't reach the container's loopback address.
-    environment: {BAILIWICK_ROUTER_LISTEN: "0.0.0.0:8080"}
+    environment:
+      BAILIWICK_ROUTER_LISTEN: 0.0.0.0:8080
+      BAILIWICK_ROUTER_ADMIN_LISTEN: 0.0.0.0:9080
+      BAILIWICK_NODE_LISTEN__ADMIN: 0.0.0.0:7200
     working_dir: /srv/bailiwick
     volumes:
       - pki:/srv/bailiwick/pki

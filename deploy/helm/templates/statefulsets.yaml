@@ -8,6 +8,9 @@
 {{- with $backup.place }}
 {{- $env = merge (dict "BAILIWICK_NODE_STORAGE__BACKUP" . "BAILIWICK_NODE_STORAGE__BACKUP_DAYS" (dig "days" 7 $backup)) $env }}
 {{- end }}
+{{- /* Probes don't reach a pod's loopback address. The network policies guard these ports. */}}
+{{- $admin := ternary (dict "BAILIWICK_NODE_LISTEN__ADMIN" "0.0.0.0:7200") (dict "BAILIWICK_ROUTER_ADMIN_LISTEN" "0.0.0.0:9080") $isNode }}
+{{- $env = merge (dict) $env $admin }}
 {{- /* The images of 0.1 and 0.2 both have this tag. They refuse settings that they don't know. */}}
 {{- if eq $.Values.image.tag "0.1.0" }}
 {{- $env = omit $env "BAILIWICK_ROUTER_LIMITS__STOP_DELAY_MS" }}
