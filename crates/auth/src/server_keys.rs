@@ -372,7 +372,7 @@ mod tests {
             signer: pair.public_key().as_ref().into(),
             ..ServerKey::default()
         };
-        TokenSettings::default().complete_server_key(&mut record).unwrap();
+        TokenSettings::default().complete_server_key(&mut record, []).unwrap();
         let verifier = TokenVerifier::open(TokenSettings::default()).unwrap();
         assert!(verifier.lacks_server_key(&key));
         let copy = ServerKey { domain: "us".into(), ..record.clone() };

@@ -138,10 +138,20 @@ impl TokenSettings {
     /// Fills in the issuer, the app and the kind of service of a new API key, where they are empty.
     ///
     /// # Errors
-    /// The mend, if the app is not registered, or has another kind of service.
-    pub fn complete_server_key(&self, key: &mut ServerKey) -> Result<(), String> {
+    /// The mend, if the app is not registered or has another kind of service, or if a backend's key would name other users
+    /// than the domain's `existing` keys.
+    pub fn complete_server_key<'a>(
+        &self,
+        key: &mut ServerKey,
+        existing: impl IntoIterator<Item = &'a ServerKey>,
+    ) -> Result<(), String> {
         let first = self.first_issuer.as_ref().and_then(|name| self.issuers.get_key_value(name));
         if key.users_of.is_empty() {
+            if is_backend_key(key)
+                && let Some(advice) = self.find_users_advice(existing)
+            {
+                return Err(advice);
+            }
             let issuer = first.map(|(name, rules)| rules.users_of.as_ref().unwrap_or(name));
             issuer.map_or(OWN_ISSUER, Issuer::as_str).clone_into(&mut key.users_of);
         }
@@ -170,6 +180,26 @@ impl TokenSettings {
         Ok(())
     }
 
+    /// Returns the advice to state whose users a login names, if a backend's key is older than the first issuer.
+    ///
+    /// That key then names other users than the login and new keys do, so a withdrawal or an erasure would miss one of them.
+    pub fn find_users_advice<'a>(
+        &self,
+        keys: impl IntoIterator<Item = &'a ServerKey>,
+    ) -> Option<String> {
+        let first = self.first_issuer.as_ref()?;
+        if first.as_str() == OWN_ISSUER || self.issuers.get(first)?.users_of.is_some() {
+            return None;
+        }
+        let is_older = |key: &&ServerKey| !key.is_revoked && key.users_of == OWN_ISSUER;
+        let key = keys.into_iter().filter(is_older).find(|key| is_backend_key(key))?;
+        Some(format!(
+            "the API key {} names other users than the issuer {first}, so a withdrawal through one misses the other: \
+             under [tokens], set `users_of = \"{OWN_ISSUER}\"` if equal ids are one person, or else `users_of = \"{first}\"`",
+            key.name
+        ))
+    }
+
     /// Returns the advice to mark guests, while a merge takes any user's token.
     pub fn find_guest_advice(&self) -> Option<String> {
         let advice = "a caller with a customer's token can merge that customer into their own account; mark guests with `\"guest\": true`, then delete `tokens.only_marked_guests = false`";
@@ -186,6 +216,13 @@ impl TokenSettings {
         // The default has the text of earlier releases.
         format!("{:?}{guests}", rules.collect::<Vec<_>>()).replace(", service: General", "")
     }
+}
+
+/// Returns whether a key stores events or choices for an app. Those of operators and staff have further scopes.
+fn is_backend_key(key: &ServerKey) -> bool {
+    let scopes: Vec<TokenScope> = key.scopes.iter().filter_map(|word| word.parse().ok()).collect();
+    (scopes.contains(&TokenScope::Events) || scopes.contains(&TokenScope::Person))
+        && !scopes.contains(&TokenScope::PolicyRead)
 }
 
 /// The rules for the tokens of one issuer.

@@ -77,12 +77,10 @@ impl OperatorService {
             Action::RevokeName(name) => self.state_change(Change::RevokeName(name)).await,
             Action::RevokeKey(key) => self.state_change(Change::RevokeKey(key)).await,
             Action::AddServerKey(mut key) => {
-                self.cluster
-                    .machine
-                    .config
-                    .tokens
-                    .complete_server_key(&mut key)
-                    .map_err(to_failure)?;
+                let ledger = Arc::clone(&self.cluster.control.view().ledger);
+                let existing = ledger.list_server_keys(self.cluster.context.domain());
+                let tokens = &self.cluster.machine.config.tokens;
+                tokens.complete_server_key(&mut key, existing).map_err(to_failure)?;
                 self.state_change(Change::AddServerKey(key)).await
             }
             Action::RevokeServerKey(name) => self.state_change(Change::RevokeServerKey(name)).await,

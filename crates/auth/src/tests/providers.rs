@@ -129,3 +129,29 @@ fn a_home_may_be_a_name_a_list_of_one_or_empty() {
     let expected = [Some("u US "), Some("u EU-FR "), Some("u EU-DE "), Some("u EU-DE "), None];
     assert_eq!(homes.map(read_home), expected.map(|text| text.map(str::to_owned)));
 }
+
+#[test]
+fn a_provider_that_comes_after_a_backend_s_key_must_say_whose_users_it_names() {
+    use bailiwick_proto::v1::ServerKey;
+
+    let create_key = |scopes: &str| ServerKey {
+        name: "shop".into(),
+        scopes: scopes.split(' ').map(str::to_owned).collect(),
+        ..ServerKey::default()
+    };
+    let rotate = |users_of: Option<&str>, older_scopes: &str| {
+        let section = json!({"issuer": "https://login.example", "users_of": users_of});
+        let raw: crate::RawTokens = serde_json::from_value(section).unwrap();
+        let settings = crate::TokenSettings::try_from(&raw).unwrap();
+        let older = ServerKey { users_of: "bailiwick".into(), ..create_key(older_scopes) };
+        let mut key = create_key("events");
+        settings.complete_server_key(&mut key, [&older]).map(|()| key.users_of)
+    };
+    assert!(rotate(None, "recommend events").unwrap_err().contains("set `users_of"));
+    for users_of in ["bailiwick", "https://login.example"] {
+        assert_eq!(rotate(Some(users_of), "events").unwrap(), users_of);
+    }
+    for scopes in ["catalog:write", "events policy:read"] {
+        assert_eq!(rotate(None, scopes).unwrap(), "https://login.example");
+    }
+}

@@ -256,7 +256,10 @@ impl ClusterService {
         let domains = view.domains.keys().map(|domain| self.domain_status(&view, domain, &answers));
         let domains = domains.collect();
         let mut warnings = view.ledger.list_warnings(self.context.now());
-        warnings.extend(self.machine.config.tokens.find_guest_advice());
+        let tokens = &self.machine.config.tokens;
+        warnings.extend(tokens.find_guest_advice());
+        warnings
+            .extend(tokens.find_users_advice(view.ledger.list_server_keys(self.context.domain())));
         warnings.extend(self.machine.upkeep.describe_versions());
         warnings.extend(self.machine.upkeep.describe_conditions());
         let mut whole =
