@@ -11,7 +11,7 @@ use super::folder::SETTINGS_FILE;
 use super::{OperatorSession, RestoreOptions};
 use crate::setup::places::{find_hosted_packs, write_hosted_packs};
 use crate::setup::settings::{advertised_addresses, check_settings};
-use crate::setup::{JWKS_FILE, OperationError, print_line};
+use crate::setup::{JWKS_FILE, OperationError, print_line, read_or_empty};
 
 /// Gives the folder's trust bundle to the nodes of all domains. Returns a line for each domain that may lack it.
 async fn send_trust_to_all(dir: &Path) -> Vec<String> {
@@ -31,6 +31,25 @@ async fn send_trust_to_all(dir: &Path) -> Vec<String> {
         }
     }
     failures
+}
+
+/// Returns the lines of `[tokens]` that a new domain takes from the folder's first other one. With another kind of service
+/// it would apply laxer laws to the same apps, and with other users a refusal would not follow a person who moves.
+fn inherit_token_settings(dir: &Path, issuer: Option<&str>) -> Result<String, OperationError> {
+    let all = AccessArgs { dir: dir.to_owned(), domain: None, node: None };
+    let Some(domain) = all.for_each_domain().into_iter().find_map(|access| access.domain) else {
+        return Ok(String::new());
+    };
+    let file = dir.join(domain.as_str()).join(SETTINGS_FILE);
+    let settings: toml::Table = toml::from_str(&read_or_empty(&file)?)
+        .map_err(|error| OperationError::refused(format!("{}: {error}", file.display())))?;
+    let find = |name: &str| settings.get("tokens")?.get(name);
+
+    let mut names = vec!["service", "anonymous_service", "clients"];
+    if issuer.is_some() && issuer == find("issuer").and_then(toml::Value::as_str) {
+        names.push("users_of");
+    }
+    Ok(names.into_iter().filter_map(|name| Some(format!("{name} = {}\n", find(name)?))).collect())
 }
 
 impl InitArgs {
@@ -59,7 +78,8 @@ impl InitArgs {
             .as_deref()
             .map(|file| std::fs::read(file).map_err(FileError::io("read", file)))
             .transpose()?;
-        let settings = self.format_settings();
+        let settings =
+            self.format_settings() + &inherit_token_settings(dir, self.issuer.as_deref())?;
         let home = dir.join(domain.as_str());
         check_settings(&settings, jwks.is_some())?;
         crate::pki::create_domain(dir, &self.cluster, domain)?;
@@ -119,5 +139,27 @@ impl InitArgs {
         // --node would count as a running node of the new domain.
         let access = AccessArgs { node: None, ..access.clone() };
         OperatorSession::open(&access)?.invite(&machine).await.map(print_line)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_domain_keeps_the_kind_of_service_and_the_users_of_the_first() {
+        let dir = tempfile::tempdir().unwrap();
+        let dir = dir.path();
+        let issuer = Some("https://login.example");
+        assert_eq!(inherit_token_settings(dir, issuer).unwrap(), "");
+
+        crate::pki::create_domain(dir, &"shop".parse().unwrap(), &"eu".parse().unwrap()).unwrap();
+        let settings = "[tokens]\nissuer = 'https://login.example'\nusers_of = 'bailiwick'\n\
+            service = 'social'\nscopes = ['export']\n[tokens.clients]\nforum = 'social'\n";
+        std::fs::write(dir.join("eu").join(SETTINGS_FILE), settings).unwrap();
+        let apps = "service = \"social\"\nclients = { forum = \"social\" }\n";
+        assert_eq!(inherit_token_settings(dir, None).unwrap(), apps);
+        let with_users = format!("{apps}users_of = \"bailiwick\"\n");
+        assert_eq!(inherit_token_settings(dir, issuer).unwrap(), with_users);
     }
 }
