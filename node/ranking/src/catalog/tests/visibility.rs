@@ -101,16 +101,21 @@ fn no_feed_undoes_hide_before_or_after_an_upgrade() {
 }
 
 #[test]
-fn a_replaced_item_keeps_hide_and_its_vector_but_old_entries_replay_as_before() {
+fn a_replaced_item_keeps_hide_its_vector_and_its_marks_but_old_entries_replay_as_before() {
     for (version, is_kept) in [(LogVersion::RELEASE_0_7, false), (LogVersion::NEWEST, true)] {
         let mut replica = CatalogReplica::new();
         replica.group.log_version = version;
         replica.put_items([test_item("pot", &[1.0, 0.0])]);
         replica.patch_item(json!({"item": "pot", "expires_at": "2000-01-01T00:00:00Z"}));
+        replica.patch_item(json!({"item": "pot", "sensitive": ["health"]}));
         replica.put_items([test_item("pot", &[])]);
         assert_eq!(is_recommended(&replica), !is_kept);
         let items = read::list_items(&replica.group.reader(), "", true).unwrap().items;
         assert_eq!(items[0].vector.is_empty(), !is_kept);
+        assert_eq!(items[0].sensitive.is_empty(), !is_kept);
+        replica.patch_item(json!({"item": "pot", "sensitive": []}));
+        let items = read::list_items(&replica.group.reader(), "", true).unwrap().items;
+        assert!(items[0].sensitive.is_empty());
     }
 }
 
