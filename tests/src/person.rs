@@ -94,6 +94,11 @@ impl<'a> TestUser<'a> {
         self.kept_token.clone().unwrap_or_else(|| self.cluster.mint_token(&self.args))
     }
 
+    /// Mints a token that marks the user as a guest, as a merge needs it.
+    pub fn mint_guest_token(&self) -> String {
+        self.cluster.mint_token(&TokenArgs { guest: true, ..self.args.clone() })
+    }
+
     /// Returns the domain of the user's home.
     pub fn home_domain(&self) -> String {
         self.args.home.as_str().split('-').next().unwrap_or_default().to_lowercase()

@@ -33,21 +33,17 @@ mod report;
 mod shop;
 
 use bailiwick_tests::catalog;
-use bailiwick_tests::cluster::{Cluster, ClusterMode, PATIENT_NODES, PATIENT_ROUTERS};
+use bailiwick_tests::cluster::{Cluster, ClusterMode};
 use tokio::sync::OnceCell;
 
 const BINARY: &str = env!("CARGO_BIN_EXE_bailiwick-under-test");
-
-/// Lets the stories merge marked and unmarked guests. `tests/operations/test_serve.py` tries the default.
-const UNMARKED_GUESTS: (&str, &str) = ("BAILIWICK_NODE_TOKENS__ONLY_MARKED_GUESTS", "false");
 
 static CLUSTER: OnceCell<Cluster> = OnceCell::const_new();
 
 /// Returns the cluster with the test catalog. The first story that asks starts it.
 async fn cluster() -> &'static Cluster {
     let start = || async {
-        let settings = [PATIENT_ROUTERS, PATIENT_NODES, UNMARKED_GUESTS];
-        let cluster = Cluster::start_with_settings(BINARY, ClusterMode::SingleProcess, &settings);
+        let cluster = Cluster::start(BINARY, ClusterMode::SingleProcess);
         catalog::load(&cluster).await;
         cluster
     };

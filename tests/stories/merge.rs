@@ -18,8 +18,12 @@ pub async fn create_users(name: &str, home: &str) -> [TestUser<'static>; 2] {
 }
 
 pub async fn merge(account: &TestUser<'_>, guest: &TestUser<'_>) -> Value {
-    expect(&account.client_at(&account.home_domain()), MERGE, json!({"token": guest.mint_token()}))
-        .await
+    expect(
+        &account.client_at(&account.home_domain()),
+        MERGE,
+        json!({"token": guest.mint_guest_token()}),
+    )
+    .await
 }
 
 /// Returns the consent, the switch, the kinds of the events and the number of blocks.
@@ -100,14 +104,15 @@ async fn only_two_users_who_can_be_one_person_are_merged() {
         create_users("child", "EU-DE").await.map(|user| user.with_age(AgeBand::Twelve));
     merge(&account, &guest).await;
     for (caller, token, status, message) in [
-        (&account, account.mint_token(), 400, "names the caller"),
+        (&account, account.mint_guest_token(), 400, "names the caller"),
+        (&account, other_account.mint_token(), 403, "lacks the claim `guest`"),
         (&account, "a.b.c".to_owned(), 400, "the guest's token"),
-        (&account, foreign.mint_token(), 403, "another domain"),
-        (&account, young_guest.mint_token(), 403, "child"),
-        (&child, other_account.mint_token(), 403, "child"),
-        (&other_account, guest.mint_token(), 403, "merged with another user"),
-        (&other_account, account.mint_token(), 403, "merged with another user"),
-        (&guest, other_account.mint_token(), 403, "itself the guest"),
+        (&account, foreign.mint_guest_token(), 403, "another domain"),
+        (&account, young_guest.mint_guest_token(), 403, "child"),
+        (&child, other_account.mint_guest_token(), 403, "child"),
+        (&other_account, guest.mint_guest_token(), 403, "merged with another user"),
+        (&other_account, account.mint_guest_token(), 403, "merged with another user"),
+        (&guest, other_account.mint_guest_token(), 403, "itself the guest"),
     ] {
         expect_refusal(&caller.client_at("eu"), MERGE, json!({"token": token}), status, message)
             .await;

@@ -306,7 +306,10 @@ async fn a_token_from_before_an_erasure_stores_neither_interests_nor_a_guest_s_e
     guest.send_event("1", "view", "a").await;
     let interests = json!({"categories": ["noir"]});
     expect_refusal(&old_tab, "PUT /v1/me/interests", interests, 403, "erasure").await;
-    assert_eq!(expect(&old_tab, MERGE, json!({"token": guest.mint_token()})).await["events"], 0);
+    assert_eq!(
+        expect(&old_tab, MERGE, json!({"token": guest.mint_guest_token()})).await["events"],
+        0
+    );
 }
 
 #[tokio::test]

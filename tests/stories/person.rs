@@ -69,7 +69,7 @@ async fn an_imported_customer_is_no_guest_not_even_after_a_move() {
     expect_refusal(
         &alice.client_at("us"),
         MERGE,
-        json!({"token": bob.mint_token()}),
+        json!({"token": bob.mint_guest_token()}),
         403,
         "account",
     )
@@ -79,7 +79,7 @@ async fn an_imported_customer_is_no_guest_not_even_after_a_move() {
     expect_refusal(
         &alice.client_at("in"),
         MERGE,
-        json!({"token": bob.mint_token()}),
+        json!({"token": bob.mint_guest_token()}),
         403,
         "account",
     )
@@ -92,7 +92,7 @@ async fn of_two_accounts_at_once_only_one_gets_the_guest() {
         let [one, guest] = create_users(&format!("race-{round}"), "US-TX").await;
         let [other, _] = create_users(&format!("rival-{round}"), "US-TX").await;
         guest.send_event("1", "view", &item_id("noir", 2)).await;
-        let token = json!({"token": guest.mint_token()});
+        let token = json!({"token": guest.mint_guest_token()});
         let [first, second] = [&one, &other].map(|it| it.client_at("us"));
         let send = |client| call(client, MERGE, token.clone());
         let (first, again, second) = tokio::join!(send(&first), send(&first), send(&second));

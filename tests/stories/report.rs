@@ -196,7 +196,7 @@ async fn a_guest_keeps_its_arm_at_the_login_and_its_clicks_stay_with_the_key() {
         let [guest, account] = ["guest", "account"]
             .map(|role| name_adult(&backend, &format!("arm-{role}-{number}"), "DE"));
         let before = ask_with_profile(&guest).await;
-        let token = expect(&guest, "POST /v1/tokens", json!({})).await["token"].take();
+        let token = expect(&guest, "POST /v1/tokens", json!({"guest": true})).await["token"].take();
         expect(&account, "POST /v1/me/merge", json!({"token": token})).await;
         assert_eq!(ask_with_profile(&account).await["arm"], before["arm"]);
     }
