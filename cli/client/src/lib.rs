@@ -33,4 +33,4 @@ pub use error::ClientError;
 pub use response::{RawResponse, parse_response};
 pub use retry::RetryBackoff;
 pub use serve_folder::ServeFolder;
-pub use visit::Visit;
+pub use visit::UserVisit;

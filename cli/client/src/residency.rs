@@ -9,7 +9,7 @@ use bailiwick_proto::routes::{BodyKind, Operation};
 use bailiwick_proto::v1;
 use serde_json::{Value, json};
 
-use crate::{ApiClient, ClientError, RetryBackoff, Visit, parse_response};
+use crate::{ApiClient, ClientError, RetryBackoff, UserVisit, parse_response};
 
 /// The leaks that a self-test plants on each node.
 const PLANTED_LEAKS: [(&str, &str); 7] = [
@@ -176,7 +176,7 @@ impl TestPerson {
         edge: &ApiClient,
         verdict: &mut ResidencyVerdict,
     ) -> Result<(), ClientError> {
-        let visit = Visit::begin(edge).await?;
+        let visit = UserVisit::from_first_edge(edge).await?;
         let direct = send_view(&visit, edge, verdict).await;
         let after_failover = send_view(&visit, &self.home, verdict).await;
 
@@ -198,7 +198,7 @@ impl TestPerson {
 
 /// Sends a view as the SDKs do. Returns where it is stored, or notes why that is not known.
 async fn send_view(
-    visit: &Visit,
+    visit: &UserVisit,
     edge: &ApiClient,
     verdict: &mut ResidencyVerdict,
 ) -> Option<String> {

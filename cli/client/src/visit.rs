@@ -10,18 +10,18 @@ use crate::{ApiClient, ClientError};
 const VISIT_LOCATION: HeaderName = HeaderName::from_static("x-visit-location");
 
 /// A visit. It has the location that its first router has found, whichever edges its requests reach.
-pub struct Visit {
+pub struct UserVisit {
     location: HeaderValue,
     /// The addresses to which a redirect may lead.
     edges: Vec<v1::Edge>,
 }
 
-impl Visit {
+impl UserVisit {
     /// Begins a visit at a router.
     ///
     /// # Errors
     /// [`ClientError`] if the router does not list the edges.
-    pub async fn begin(first_edge: &ApiClient) -> Result<Self, ClientError> {
+    pub async fn from_first_edge(first_edge: &ApiClient) -> Result<Self, ClientError> {
         let v1::ListEdgesResponse { edges, location, visit_location, .. } =
             first_edge.get("/v1/edges").await?;
         let location = HeaderValue::try_from(visit_location.unwrap_or(location))
@@ -31,7 +31,7 @@ impl Visit {
 
     /// Returns the same client, which states the visit's location.
     #[must_use]
-    pub fn connect(&self, edge: &ApiClient) -> ApiClient {
+    pub fn add_location(&self, edge: &ApiClient) -> ApiClient {
         edge.with_header(VISIT_LOCATION, self.location.clone())
     }
 
@@ -49,7 +49,7 @@ impl Visit {
         Q: Serialize + Sync,
         A: DeserializeOwned,
     {
-        let edge = self.connect(edge);
+        let edge = self.add_location(edge);
         let answer = edge.post(path, message).await;
         if let Err(ClientError::Redirect { to }) = &answer
             && let Some(target) = self.find_target(to, path)

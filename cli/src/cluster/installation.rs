@@ -36,7 +36,7 @@ impl TrialMark {
 }
 
 /// The nodes that the commands of a folder may call.
-pub(super) enum Installation {
+pub(super) enum FolderInstallation {
     /// All nodes of the cluster.
     Real,
     /// Only the folder's own node, which is that of a trial or a copy.
@@ -45,8 +45,8 @@ pub(super) enum Installation {
     UnfinishedTrial { mark: PathBuf },
 }
 
-impl Installation {
-    /// Finds out where a folder belongs. It calls nobody.
+impl FolderInstallation {
+    /// Finds out where a folder belongs. It makes no network call.
     ///
     /// # Errors
     /// [`OperationError`] for a copied folder in which `serve` has not started yet.

@@ -21,7 +21,7 @@ use tonic::transport::Channel;
 
 use super::args::AccessArgs;
 use super::folder::OperatorFolder;
-use super::installation::Installation;
+use super::installation::FolderInstallation;
 use super::roster::RosterNode;
 use super::survey::{ClusterSurvey, choose_survey};
 use crate::setup::{OperationError, print_line};
@@ -46,7 +46,7 @@ pub(super) struct OperatorSession {
     pub(super) verifier: Arc<PeerVerifier>,
     channels: ChannelFactory,
     first_contact: Option<HostAddress>,
-    installation: Installation,
+    installation: FolderInstallation,
 }
 
 fn with_timeout<T>(message: T) -> tonic::Request<T> {
@@ -122,7 +122,7 @@ impl OperatorSession {
         folder: OperatorFolder,
         credentials: TlsCredentials,
     ) -> Result<Self, OperationError> {
-        let installation = Installation::from_folder(&folder)?;
+        let installation = FolderInstallation::from_folder(&folder)?;
         let verifier = PeerVerifier::new(&folder.bundle)?;
         let credentials = Arc::new(credentials);
         verifier.add_revocations(&folder.read_roster(&folder.domain)?.revocations());
@@ -140,7 +140,7 @@ impl OperatorSession {
     }
 
     pub(super) fn list_contacts(&self) -> Result<Vec<HostAddress>, OperationError> {
-        if let Installation::Isolated(own) = &self.installation {
+        if let FolderInstallation::Isolated(own) = &self.installation {
             return Ok(vec![self.first_contact.clone().unwrap_or_else(|| own.clone())]);
         }
         let known = self.folder.read_roster(&self.folder.domain)?.nodes.into_values();
@@ -197,7 +197,7 @@ impl OperatorSession {
                 "no node is known: name one with --node HOST:7100",
             ));
         }
-        // If the folder may call none of them, that is the reason to tell.
+        // If the folder may call none of these nodes, report that instead of a failed connection.
         if contacts.iter().all(|node| self.installation.check_contact(node).is_err()) {
             contacts.iter().try_for_each(|node| self.installation.check_contact(node))?;
         }

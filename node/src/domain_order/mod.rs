@@ -183,9 +183,8 @@ impl DomainOrder {
             shard.group.require_log_version(LogVersion::DOMAIN_ORDER)?;
             let command = shard.builder.encode_command(change, (self.clock)());
             let command = command.get_local(&self.local_domain).map_err(Failure::broken)?.clone();
-            match CommandOutcome::decode(
-                &shard.group.propose(command, self.timeout).await?.outcome,
-            ) {
+            match CommandOutcome::decode(&shard.group.propose(command, self.timeout).await?.outcome)
+            {
                 Err(refusal) if refusal.code == UsersRefusal::Late => continue,
                 outcome => outcome?,
             };

@@ -44,7 +44,7 @@ pub(super) struct VerifiedCaller {
     /// The place of the request, as the router says. It can only make the answer stricter or move it, since the
     /// home's law applies as well.
     pub(super) location: Jurisdiction,
-    /// Other places where the request may have been made. None of them has a stricter policy.
+    /// Other jurisdictions where the request may have been made. None of them has a stricter policy.
     pub(super) other_locations: Vec<Jurisdiction>,
     /// The global privacy control.
     pub(super) gpc: GlobalPrivacyControl,

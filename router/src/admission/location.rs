@@ -4,7 +4,7 @@
 //! GeoIP would take each of them as made where it runs. So the first router signs what it has found, and the app
 //! sends that statement along.
 //!
-//! The signature is bound to no user or address. It replaces only a router's default, and whoever could fetch it could
+//! The signature is bound to no user or address. It replaces only a router's default, and a caller who could fetch it could
 //! also have called the router that signed it. Every other statement can only add rules.
 
 use std::net::IpAddr;
@@ -50,7 +50,7 @@ enum LocationSource {
 pub(crate) struct RequestLocation {
     /// The jurisdiction whose policy applies.
     pub(crate) place: Jurisdiction,
-    /// The other places where the visitor may be. None of them has a stricter policy.
+    /// The other jurisdictions where the visitor may be. None of them has a stricter policy.
     pub(crate) others: Vec<Jurisdiction>,
     /// The place that `source` gives.
     proven_place: Jurisdiction,

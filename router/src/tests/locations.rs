@@ -10,7 +10,7 @@ async fn fetch_statement(rig: &Rig) -> String {
     listed["visit_location"].as_str().unwrap().to_owned()
 }
 
-/// Returns the location that a node is told for a list, and then the other locations.
+/// Returns the location that a node gets with a request for recommendations, and then the other locations.
 async fn locate(rig: &Rig, home: Option<&str>, stated: &[(&str, &str)]) -> String {
     let bearer = home.map(|home| format!("Bearer {}", rig.token(home, "recommend")));
     let mut headers = stated.to_vec();

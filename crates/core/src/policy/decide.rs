@@ -117,8 +117,8 @@ pub fn are_events_linked_at_home(law: &ApplicablePolicy) -> bool {
     matches!(placement, EventPlacement::Linked(domain) if law.home.domain.as_ref() == Some(&domain))
 }
 
-/// Returns whether `law` lets a request read, link and transfer nothing that `other` would not, and has all its floors.
-/// That must hold for any consent, purpose and hour, because a router knows none of the three.
+/// Returns whether `law` lets a request read, link and transfer nothing that `other` would not, and has all its minimums.
+/// That must apply to any consent, purpose and hour, because a router knows none of the three.
 pub fn is_at_least_as_strict(
     law: &ApplicablePolicy,
     other: &ApplicablePolicy,

@@ -71,7 +71,7 @@ impl CommandRefusal {
         })
     }
 
-    /// Returns the refusal of a request whose place in time can't be told until the clocks agree.
+    /// Returns the refusal of a request that can't be ordered against stored times until the clocks agree.
     pub(crate) fn clock_behind() -> Self {
         Self { is_clock_behind: true, ..Self::new(UsersRefusal::Late, CLOCK_BEHIND) }
     }

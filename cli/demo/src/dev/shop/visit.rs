@@ -1,6 +1,6 @@
 //! One person at one place, with the clients that speak for that person.
 
-use bailiwick_cli_client::{ApiClient, ClientError, Visit};
+use bailiwick_cli_client::{ApiClient, ClientError, UserVisit};
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::policy::{ApplicablePolicy, PackFile, PackSet};
 use bailiwick_proto::v1;
@@ -31,7 +31,7 @@ pub(super) struct ShopVisit<'a> {
     pub(super) sends_gpc: bool,
     token: String,
     /// It begins with the first request, because the click before that may bring the first node back.
-    routing: OnceCell<Visit>,
+    routing: OnceCell<UserVisit>,
 }
 
 /// The outcome of a request that may have gone to several edges.
@@ -116,7 +116,8 @@ impl<'a> ShopVisit<'a> {
         let mut edges: Vec<&ShopEdge> = self.shop.edges.iter().collect();
         edges.sort_by_key(|edge| edge.domain != self.edge.domain);
         // An edge that reaches no node lists no edges.
-        let Ok(routing) = self.routing.get_or_try_init(|| Visit::begin(&self.edge.client)).await
+        let Ok(routing) =
+            self.routing.get_or_try_init(|| UserVisit::from_first_edge(&self.edge.client)).await
         else {
             return Ok(EdgeReply { failed_edges: vec![self.edge], answer: None });
         };
