@@ -1,8 +1,8 @@
-"""An import with a feed's key publishes only what is meant for visitors."""
+"""An import publishes only what is meant for visitors, and links nothing against a refusal."""
 
 import json
 
-from harness import call, eventually, require
+from harness import PROGRAM, Process, call, eventually, require
 from test_serve import ServeStory, find_free_port
 
 PRODUCTS = """ID,SKU,Name,Published,Regular price,\
@@ -72,3 +72,38 @@ class Publication(ServeStory):
         request = {"candidates": ["tee", "cap", "tent"]}
         items = require(f"{self.edge}/v1/recommendations", "POST", request)["items"]
         self.assertEqual({item["item"] for item in items}, {"tee", "tent"})
+
+    def kill_import(self, words, text, has_begun):
+        (file := self.root / "large.csv").write_text(text)
+        command = [PROGRAM, "import", *words, str(file)]
+        process = Process(command, self.root / "import.log", cwd=self.shop)
+        self.addCleanup(process.kill)
+        eventually(has_begun)
+        self.assertIsNone(process.child.poll(), "the file is too small to be cut off")
+        process.kill()
+
+    def test_an_import_that_is_killed_halfway_has_published_and_linked_nothing_wrong(self):
+        self.open_with_feed()
+        self.import_items("id,title,status\nlast,Tent,public\n")
+        products = "id,title,status,price,margin\n"
+        products += "".join(f"i{n},Pot,public,9,63%\n" for n in range(50_000))
+        products += "last,Tent,private,9,1%\n"
+        flags = ["--attribute", "margin"]
+        self.kill_import(["items", *flags], products, lambda: self.read_as_visitor("i0"))
+        self.assertEqual(self.read_as_visitor("i0"), {"price": 9})
+        self.assertIsNone(self.read_as_visitor("last"))
+
+        # Ann's withdrawal is the file's last line.
+        self.key = self.run_command("key", "create", "app")
+        orders = "user,item,consent\nann,i0,granted\nben,i0,granted\n"
+        orders += "".join(f"user-{n},i0,granted\n" for n in range(50_000)) + "ann,i1,withdrawn\n"
+        ann, ben = self.mint_token("ann"), self.mint_token("ben")
+
+        def export(token):
+            return require(f"{self.edge}/v1/me/export", token=token)
+
+        def has_begun():
+            return export(ben)["events"] and export(ann)["consent"]["consent"] != "none"
+
+        self.kill_import(["events", "--home", "DE", "--age", "18+"], orders, has_begun)
+        self.assertEqual((export(ann)["consent"]["consent"], export(ann)["events"]), ("withdrawn", []))
