@@ -109,7 +109,14 @@ impl RouterState {
         admitted: &AdmittedRequest,
         request: &v1::RecommendRequest,
     ) -> HandlerResult<EncodedList> {
-        let mut response: EncodedList = self.forward(admitted, request).await?.downcast()?;
+        let answer = match self.forward(admitted, request).await {
+            // A node learns a policy up to a second before its router, and may know that only home can read the profile.
+            Err(failure) if failure.kind == ErrorKind::Stale => {
+                self.forward(&admitted.without_home(), request).await
+            }
+            answer => answer,
+        };
+        let mut response: EncodedList = answer?.downcast()?;
 
         response.rest.home_edge = match response.rest.home_edge.take() {
             Some(url) => Some(self.replace_dead_edge(url)),

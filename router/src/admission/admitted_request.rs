@@ -75,6 +75,17 @@ impl AdmittedRequest {
         Self { received_at: UnixMillis(0), ..self.clone() }
     }
 
+    /// Returns the same request, which a node of another domain answers as if the user's home were down.
+    pub(crate) fn without_home(&self) -> Self {
+        let mut same = self.clone();
+        if let RequestRoute::Forward(targets) = &mut same.route {
+            for target in targets {
+                target.home_status = HomeStatus::Unreachable;
+            }
+        }
+        same
+    }
+
     /// Returns the time for the calls to nodes.
     pub(crate) fn time_for_nodes(&self) -> Duration {
         if self.is_timeout_stated {

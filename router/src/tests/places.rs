@@ -163,6 +163,25 @@ async fn one_lost_node_is_replaced_by_another_of_its_domain() {
 }
 
 #[tokio::test]
+async fn a_node_that_knows_a_newer_policy_is_asked_to_rank_without_home() {
+    let rig = rig("us", "US-NY").await;
+    let failure = bailiwick_proto::failure::Failure::new(
+        bailiwick_core::error_kind::ErrorKind::Stale,
+        "this profile can only be read in another domain",
+    );
+    for node in rig.nodes.values() {
+        node.set(Script::Fail(failure.clone()));
+    }
+    let (status, _, _) = rig.send_as("IN", "recommend", RECOMMEND, "{}").await;
+    assert_eq!(status, 409, "it asks only once more");
+    let calls = rig.seen("recommend");
+    let mut flags: Vec<_> = calls.iter().map(|(_, seen)| seen.caller.home_unreachable).collect();
+    flags.sort_unstable();
+    assert_eq!(flags, [false, true]);
+    rig.end().await;
+}
+
+#[tokio::test]
 async fn a_write_is_never_sent_twice_while_its_outcome_is_unknown() {
     let rig = rig("eu", "EU-DE").await;
     let hold = rig.hold_answers().await;
