@@ -22,5 +22,6 @@ mod shipping;
 mod shop;
 mod small_shop;
 mod tls;
+mod unmarked_guests;
 
 const BINARY: &str = env!("CARGO_BIN_EXE_bailiwick-under-test");

@@ -305,7 +305,7 @@ async fn a_guest_and_its_complaint_are_found_under_the_account() {
     expect(&officer, &route, json!({"answer": "It is popular."})).await;
     assert_eq!(account.export().await.unwrap().complaints[0].answer(), "It is popular.");
     let found = expect(&officer, FIND, about("desk-account")).await;
-    assert_eq!([&found["guests"], &found["events"]], [1, 1], "the guest was not marked");
+    assert_eq!([&found["guests"], &found["events"]], [1, 2], "with the guest's later view");
     let found = expect(&officer, FIND, about("desk-guest")).await;
     assert_eq!(found["events"], 1, "its later view is its own");
     assert!(

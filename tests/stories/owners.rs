@@ -252,7 +252,7 @@ async fn an_import_s_refusal_holds_after_an_erasure() {
 }
 
 #[tokio::test]
-async fn an_event_from_before_a_login_joins_the_account_and_no_later_one_of_an_unmarked_id() {
+async fn an_event_from_before_a_login_joins_the_account_which_also_sees_the_guest_s_later_ones() {
     let [account, guest] = create_users("late", "US-TX").await;
     guest.send_event("1", "like", "a").await;
     let late = date_like("b");
@@ -261,11 +261,7 @@ async fn an_event_from_before_a_login_joins_the_account_and_no_later_one_of_an_u
     assert_eq!(send(&guest, late).await.duplicates, 1);
     tokio::time::sleep(TOKEN_TICK).await;
     guest.send_event("2", "like", "c").await;
-    let shown = export(&account).await;
-    assert_eq!(list_items(&shown), "a b");
-    assert!(!shown.to_string().contains("\"c\""), "{shown}");
-    let undo = json!([{"id": "3", "kind": "undo", "of": "like", "item": "c"}]);
-    assert_eq!(send(&account, undo).await.undone, 0);
+    assert_eq!(list_items(&export(&account).await), "a b c");
     assert_eq!(list_items(&export(&guest).await), "c");
 }
 

@@ -172,7 +172,7 @@ async fn a_node_that_knows_a_newer_policy_is_asked_to_rank_without_home() {
     for node in rig.nodes.values() {
         node.set(Script::Fail(failure.clone()));
     }
-    let (status, _, _) = rig.send_as("IN", "recommend", RECOMMEND, "{}").await;
+    let (status, _, _) = rig.send_as("US-CA", "recommend", RECOMMEND, "{}").await;
     assert_eq!(status, 409, "it asks only once more");
     let calls = rig.seen("recommend");
     let mut flags: Vec<_> = calls.iter().map(|(_, seen)| seen.caller.home_unreachable).collect();

@@ -101,7 +101,7 @@ async fn a_withdrawal_in_a_row_that_is_left_out_goes_to_its_person_s_home() {
         let rows: Vec<_> = rows.flatten().filter(|row| row["person"] == "anna").collect();
         assert!(!rows.is_empty(), "{file}");
         for row in rows {
-            assert_eq!([&row["home"], &row["consent"]], ["EU-DE", "withdrawn"], "{file}");
+            assert_eq!([&row["home"], &row["consent"]], ["DE", "withdrawn"], "{file}");
             assert_ne!(row["item"], "mug", "{file}");
         }
     }
