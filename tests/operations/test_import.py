@@ -106,4 +106,5 @@ class Publication(ServeStory):
             return export(ben)["events"] and export(ann)["consent"]["consent"] != "none"
 
         self.kill_import(["events", "--home", "DE", "--age", "18+"], orders, has_begun)
-        self.assertEqual((export(ann)["consent"]["consent"], export(ann)["events"]), ("withdrawn", []))
+        stored = export(ann)
+        self.assertEqual((stored["consent"]["consent"], stored["events"]), ("withdrawn", []))
