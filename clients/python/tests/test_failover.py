@@ -217,7 +217,9 @@ def test_no_secret_goes_from_https_to_an_edge_without_tls_unless_it_is_configure
 
         def answer(request):
             if request.url.path == "/v1/edges":
-                edges = [{"domain": "eu", "url": url} for url in ("https://a.test", "http://b.test")]
+                edges = [
+                    {"domain": "eu", "url": url} for url in ("https://a.test", "http://b.test")
+                ]
                 return httpx.Response(200, json={"edges": edges, "location": "EU-DE"})
             served.append(request.url.host)
             return httpx.Response(503, json={"error": {"kind": "unavailable", "message": "down"}})
