@@ -236,11 +236,12 @@ impl DomainOrder {
         self.control.view().waiting_of(&self.node.domain).first().cloned()
     }
 
-    /// Passes the waiting statements on to `control`, each once the one before is in the shared ledger.
+    /// Passes the waiting statements on to `control`, in their order.
     pub(crate) async fn pass_statements(&self) -> Result<(), Failure> {
         while let Some(statement) = self.find_first_waiting() {
             self.require_control()?;
-            let passed = self.client.commit_statement(statement.clone()).await;
+            let view = self.control.view();
+            let passed = self.client.commit_statements(view.waiting_of(&self.node.domain)).await;
             if self.find_first_waiting().as_ref() != Some(&statement) {
                 continue;
             }

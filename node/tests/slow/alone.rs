@@ -119,10 +119,10 @@ fn list_keys(world: &TestCluster, node: &str) -> Vec<u8> {
 async fn a_statement_that_control_refuses_after_a_cut_holds_up_no_later_one() {
     let mut world = TestCluster::start().await;
     kill_others(&mut world).await;
-    for key in [build_key("shop", 1), build_key("mail", 2)] {
+    for key in [build_key("news", 4), build_key("shop", 1), build_key("mail", 2)] {
         world.services(EU[0]).operator.apply_action(Action::AddServerKey(key)).await.unwrap();
     }
-    until("the other node has both keys", || list_keys(&world, EU[1]) == [1, 2]).await;
+    until("the other node has all keys", || list_keys(&world, EU[1]) == [4, 1, 2]).await;
 
     let change = Some(machine_change::Change::AddServerKey(build_key("shop", 3)));
     let signer = &world.components(EU[0]).control_client.signer;
@@ -148,7 +148,7 @@ async fn a_statement_that_control_refuses_after_a_cut_holds_up_no_later_one() {
     }
     let has_passed = |node| {
         let view = world.components(node).control.view();
-        view.shared_ledger.server_keys().len() == 2 && list_keys(&world, node) == [3, 2]
+        view.shared_ledger.server_keys().len() == 3 && list_keys(&world, node) == [3, 4, 2]
     };
     until("all have the keys that count", || world.alive().all(has_passed)).await;
     world.until_ready().await;

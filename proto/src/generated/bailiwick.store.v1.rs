@@ -7,7 +7,7 @@ pub struct ControlCommand {
     pub at_ms: i64,
     #[prost(
         oneof = "control_command::Change",
-        tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14"
+        tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 16"
     )]
     pub change: ::core::option::Option<control_command::Change>,
 }
@@ -41,7 +41,17 @@ pub mod control_command {
         /// From log version 5 on. It takes the place of the six commands about learning above.
         #[prost(message, tag = "14")]
         Circle(super::CircleCommand),
+        /// From log version 17 on.
+        #[prost(message, tag = "16")]
+        StatementBatch(super::StatementBatch),
     }
+}
+/// The statements that a domain has ordered while it was cut off. They apply in order, up to the first that the ledger
+/// does not record.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StatementBatch {
+    #[prost(message, repeated, tag = "1")]
+    pub statements: ::prost::alloc::vec::Vec<DomainStatement>,
 }
 /// A command about items or models, as code reads it that only checks who allowed the command.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

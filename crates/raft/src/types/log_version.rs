@@ -197,6 +197,8 @@ impl LogVersion {
     pub const IMPORTED_ATTRIBUTES: Self = Self(17);
     /// An item has a field for Hide. An item that is replaced keeps that field, and its vector.
     pub const HIDDEN_ITEMS: Self = Self(17);
+    /// One command of `control` can have several statements.
+    pub const STATEMENT_BATCHES: Self = Self(17);
 
     /// The newest version that this build applies.
     pub const NEWEST: Self = Self(17);

@@ -9,7 +9,6 @@ use bailiwick_core::placement::NodeLocation;
 use bailiwick_ledger::ProvenBytes;
 use bailiwick_net::SharedTrust;
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::store::control_command::Change;
 use bailiwick_proto::store::{DomainStatement, ProvenCommand};
 use bailiwick_raft::snapshot::Snapshot;
 use bailiwick_raft::store::machine::{CommandDecodeError, KeyValue};
@@ -26,7 +25,7 @@ use super::log_order::{are_consecutive, can_share_a_log, fits_history, is_within
 use super::sender::{KnownMember, check_sender};
 use crate::control::{
     ControlKey, ControlState, SnapshotAudit, check_control_proposal, decode_control_command,
-    domain_key_row,
+    domain_key_row, list_statements,
 };
 use crate::proofs::{CatalogRules, DomainKeyRecord, RefusalCounters, RefusalKind};
 use crate::replication::{RaftGroup, RaftGroups};
@@ -183,10 +182,8 @@ impl MessageGate {
         if *group != GroupId::Control {
             return Ok((self.catalog.check_command)(command)?);
         }
-        match decode_control_command(command)? {
-            (Change::Statement(statement), _) => self.check_stated_key(&statement),
-            _ => Ok(()),
-        }
+        let (change, _) = decode_control_command(command)?;
+        list_statements(&change).iter().try_for_each(|statement| self.check_stated_key(statement))
     }
 
     fn check_stated_key(&self, statement: &DomainStatement) -> Result<(), CommandFault> {

@@ -75,6 +75,7 @@ impl ControlMachine {
         };
         match decode(bytes, view)? {
             (Command::Statement(statement), _) => self.apply_statement(at, &statement, view),
+            (Command::StatementBatch(batch), _) => self.apply_batch(at, &batch.statements, view),
             (Command::PutPack(pack), _) => {
                 self.apply_unsigned(at, || unsigned::put_pack(pack, view))
             }
@@ -116,6 +117,25 @@ impl ControlMachine {
         }
         let (key, row) = write().map_err(refused_failure)?;
         Arc::make_mut(&mut self.ledger.lock()).record_unsigned(&key, &row);
+        Ok(())
+    }
+
+    fn apply_batch(
+        &self,
+        at: CommandPosition,
+        statements: &[DomainStatement],
+        view: &mut StateView<'_>,
+    ) -> Result<(), CodedFailure> {
+        if at.log_version < LogVersion::STATEMENT_BATCHES {
+            return Err(refused_failure("batches of statements count once all nodes are upgraded"));
+        }
+        for statement in statements {
+            self.apply_statement(at, statement, view)?;
+            // Its domain must void a statement that changed nothing, or it could count after the later ones.
+            if self.ledger.lock().find_position(&statement.signature).is_none() {
+                break;
+            }
+        }
         Ok(())
     }
 
@@ -165,20 +185,28 @@ fn put_cluster_version(
     put_row(view, ControlKey::ClusterVersion, Row::ClusterVersion(version))
 }
 
+/// Returns the signed statements that a command carries.
+pub(crate) fn list_statements(command: &Command) -> &[DomainStatement] {
+    match command {
+        Command::Statement(statement) => std::slice::from_ref(statement),
+        Command::StatementBatch(batch) => &batch.statements,
+        _ => &[],
+    }
+}
+
+fn has_unknown_content(statement: &DomainStatement) -> bool {
+    StatementBody::decode(statement.body.as_slice()).is_ok_and(|body| {
+        matches!(body.content, None | Some(Content::Machine(MachineChange { change: None })))
+    })
+}
+
 /// Decodes a command that this build can apply. A leader checks with it what it proposes.
 pub fn decode_control_command(bytes: &[u8]) -> Result<(Command, i64), CommandDecodeError> {
     let command = ControlCommand::decode(bytes).map_err(|_| CommandDecodeError::Malformed)?;
     // A change that this build does not know is decoded as none.
     let is_known = |change: &Command| match change {
-        Command::Statement(statement) => !StatementBody::decode(statement.body.as_slice())
-            .is_ok_and(|body| {
-                matches!(
-                    body.content,
-                    None | Some(Content::Machine(MachineChange { change: None }))
-                )
-            }),
         Command::Circle(command) => command.action.is_some(),
-        _ => true,
+        _ => !list_statements(change).iter().any(has_unknown_content),
     };
     let change = command.change.filter(|change| command.format <= FORMAT && is_known(change));
     Ok((change.ok_or(CommandDecodeError::Newer)?, command.at_ms))

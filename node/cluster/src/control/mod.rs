@@ -20,6 +20,7 @@ pub use learning::{
 pub use learning::{
     apply_alone, is_automatic, is_running, is_training, list_manifests, needs_control, remove_model,
 };
+pub(crate) use machine::list_statements;
 pub use machine::{ControlMachine, decode_control_command};
 pub use proposal::{check_command_version, check_control_proposal};
 pub use rows::FORMAT;

@@ -39,14 +39,18 @@ pub fn check_control_proposal(
         let same = NodeRecord::from_proto(node).is_some_and(|record| record.site == *site);
         same.ok_or_else(|| format!("{} may register only itself", site.name))
     };
+    let check_statement = |statement: &DomainStatement| {
+        match StatementBody::decode(statement.body.as_slice()).ok().and_then(|b| b.content) {
+            Some(Content::Node(node)) => only_itself(&node),
+            // A lost domain has no node to bring its last statement.
+            Some(Content::Machine(MachineChange { change: Some(Change::Close(_)) })) => Ok(()),
+            _ => own("the statements", &statement.domain),
+        }
+    };
     match &ControlCommand::decode(command).map_err(|error| error.to_string())?.change {
-        Some(Command::Statement(statement)) => {
-            match StatementBody::decode(statement.body.as_slice()).ok().and_then(|b| b.content) {
-                Some(Content::Node(node)) => only_itself(&node),
-                // A lost domain has no node to bring its last statement.
-                Some(Content::Machine(MachineChange { change: Some(Change::Close(_)) })) => Ok(()),
-                _ => own("the statements", &statement.domain),
-            }
+        Some(Command::Statement(statement)) => check_statement(statement),
+        Some(Command::StatementBatch(batch)) => {
+            batch.statements.iter().try_for_each(check_statement)
         }
         Some(Command::RegisterNode(node)) => only_itself(node),
         Some(Command::PutDomain(domain)) => own("the record", &domain.domain),
@@ -81,6 +85,9 @@ pub fn check_command_version(command: &[u8], version: Option<LogVersion>) -> Res
     let (needed, what) = match decode_control_command(command) {
         Ok((Command::Statement(statement), _)) => {
             find_later_version(&statement).unwrap_or((LogVersion::LEDGER, "statements"))
+        }
+        Ok((Command::StatementBatch(_), _)) => {
+            (LogVersion::STATEMENT_BATCHES, "batches of statements")
         }
         Ok((Command::Circle(CircleCommand { action: Some(Action::Resume(_)), .. }), _)) => {
             (LogVersion::DOMAIN_ORDER, "runs of a domain alone")
@@ -229,6 +236,7 @@ mod tests {
             (Command::Statement(DomainStatement { body, ..Default::default() }), 7),
             (Command::Statement(DomainStatement { body: start, ..Default::default() }), 14),
             (Command::Statement(DomainStatement { body: edge, ..Default::default() }), 15),
+            (Command::StatementBatch(Default::default()), 17),
         ] {
             let command =
                 ControlCommand { format: 1, at_ms: 0, change: Some(change) }.encode_to_vec();

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{GroupId, UnixMillis};
-use bailiwick_ledger::DomainSigner;
+use bailiwick_ledger::{DomainSigner, read_stated_key};
 use bailiwick_proto::failure::{CodedFailure, Failure};
 use bailiwick_proto::store::control_command::Change;
 use bailiwick_proto::store::statement_body::Content;
-use bailiwick_proto::store::{ControlCommand, ControlOutcome, DomainStatement};
+use bailiwick_proto::store::{ControlCommand, ControlOutcome, DomainStatement, StatementBatch};
 use bailiwick_raft::types::LogVersion;
 use bytes::Bytes;
 use prost::Message as _;
@@ -19,6 +19,7 @@ use crate::replication::{CommittedCommand, GroupError, RaftGroup};
 
 /// The time limit of one attempt.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
+const BATCH_BYTES_MAX: usize = 128 << 10;
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A client of the control group, wherever its leader is.
@@ -31,7 +32,7 @@ pub struct ControlClient {
 
 impl ControlClient {
     fn encode_command(&self, change: Change, allowed_by: &str) -> Bytes {
-        let has_signature = matches!(change, Change::Statement(_));
+        let has_signature = matches!(change, Change::Statement(_) | Change::StatementBatch(_));
         let command =
             ControlCommand { format: FORMAT, at_ms: 0, change: Some(change) }.encode_to_vec();
         if has_signature {
@@ -68,6 +69,29 @@ impl ControlClient {
     /// Proposes a statement once.
     pub async fn commit_statement(&self, statement: DomainStatement) -> Result<(), Failure> {
         self.commit(Change::Statement(statement), "").await
+    }
+
+    /// Proposes the first of some statements once, with as many of the next ones as fit. Each command takes round trips
+    /// between domains, so one statement at a time would take minutes after a long partition.
+    pub async fn commit_statements(&self, statements: &[DomainStatement]) -> Result<(), Failure> {
+        let has_batches = self.group.require_log_version(LogVersion::STATEMENT_BATCHES).is_ok();
+        let mut batch = Vec::new();
+        let mut bytes = 0;
+        for statement in statements {
+            bytes += statement.encoded_len();
+            // A leader that does not trust a new key yet would refuse the whole batch.
+            if !has_batches || bytes > BATCH_BYTES_MAX || read_stated_key(statement).is_some() {
+                break;
+            }
+            batch.push(statement.clone());
+        }
+        match statements.first() {
+            Some(_) if batch.len() > 1 => {
+                self.commit(Change::StatementBatch(StatementBatch { statements: batch }), "").await
+            }
+            Some(first) => self.commit_statement(first.clone()).await,
+            None => Ok(()),
+        }
     }
 
     /// Proposes a change until the group takes or refuses it. The node need not be a member yet. Returns the log index.
