@@ -216,9 +216,10 @@ class Upgrade(unittest.TestCase):
         if not self.is_before_0_3:
             self.assertEqual(self.import_orders(PROGRAM), (0, 30))
         self.assertTrue(load.check_stored() and back.check_stored())
-        # Earlier releases promised that a domain's tables never leave it.
+        # Releases before 0.7 promised that a domain's tables never leave it.
+        sharing = "off" if self.released_version <= RELEASE_0_6 else "on"
         learning = require(f"{edge}/v1/learning", token=self.token("operator", "cluster:admin"))
-        self.assertEqual({flow["state"] for flow in learning["flows"]} - {"barred"}, {"off"})
+        self.assertEqual({flow["state"] for flow in learning["flows"]} - {"barred"}, {sharing})
         eventually(self.check_replicas)
 
     def test_a_cut_in_the_middle_of_the_upgrade_heals(self):
