@@ -40,7 +40,7 @@ pub(super) struct EventSink {
     pub(super) catalog: CatalogCheck,
     pub(super) stored: StoredEvents,
     pub(super) left_out: RowReport,
-    /// The rows with a refusal that was not sent, because its person may live in any domain.
+    /// The rows with a refusal that could not be sent to its person's domain.
     pub(super) unsent_refusals: RowReport,
 }
 
@@ -152,7 +152,33 @@ impl EventSink {
         Ok(())
     }
 
+    /// Reports the refusals of people whose domain runs, and gets no row for lack of a token.
+    async fn report_foreign_refusals(
+        &mut self,
+        events: &[NumberedEvent],
+    ) -> Result<(), ImportError> {
+        let is_unsent = |(_, event): &&NumberedEvent| {
+            has_restriction(event) && self.homes.find_router(event.home.as_ref()).is_err()
+        };
+        let unsent: Vec<_> = events.iter().filter(is_unsent).collect();
+        if unsent.is_empty() {
+            return Ok(());
+        }
+
+        let missed = self.homes.fetch_missed_domains().await?;
+        for (line, event) in unsent {
+            if let Some(domain) = self.homes.find_domain(event.home.as_ref())
+                && missed.contains(domain)
+            {
+                let reason = format!("the home is in the domain `{domain}`, so add its --token");
+                self.unsent_refusals.add_row(*line, &reason);
+            }
+        }
+        Ok(())
+    }
+
     async fn send_by_domain(&mut self, events: Vec<NumberedEvent>) -> Result<(), ImportError> {
+        self.report_foreign_refusals(&events).await?;
         let mut by_domain = BTreeMap::new();
         for (line, event) in events {
             match self.homes.find_router(event.home.as_ref()) {

@@ -126,10 +126,10 @@ fn send_file(
     let sent = StoredEvents { left_out: sink.left_out.row_count(), ..sink.stored };
     summary.reported.add_report(sink.left_out);
     let shown = output.show_summary(&summary, ImportOutcome::Events(sent));
-    match sink.unsent_refusals.to_sentences().pop() {
-        Some(lines) => Err(ImportError::UnsentRefusals(lines)),
-        None => shown,
+    if sink.unsent_refusals.row_count() > 0 {
+        return Err(ImportError::UnsentRefusals(sink.unsent_refusals.to_sentences().join("; ")));
     }
+    shown
 }
 
 /// Visits the events with their homes as codes, and with the defaults of the flags.

@@ -48,6 +48,16 @@ impl HomeDirectory {
         Ok(())
     }
 
+    /// Returns the domains that the cluster serves, and for which this command has no token. The page of an upload
+    /// names those itself.
+    pub(super) async fn fetch_missed_domains(&self) -> Result<BTreeSet<String>, ImportError> {
+        if self.any_router.is_upload() {
+            return Ok(BTreeSet::new());
+        }
+        let domains = self.any_router.list_edges().await?.edges.into_iter().map(|edge| edge.domain);
+        Ok(domains.filter(|domain| !self.routers.contains_key(domain)).collect())
+    }
+
     /// Returns the domain of a resolved home.
     pub(super) fn find_domain(&self, home: Option<&String>) -> Option<&String> {
         self.domains.get(home?)

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use axum::routing::post;
+use axum::routing::{get, post};
 use axum::{Json, Router};
 use bailiwick_base::TaskSupervisor;
 use http::{HeaderMap, StatusCode};
@@ -45,7 +45,12 @@ async fn start_routers(first_status: StatusCode) -> (String, Arc<Mutex<Vec<Strin
         let homes: Value = known.filter(|(code, _)| body.contains(code)).collect();
         Json(json!({"domain": domain, "edge": format!("{base}/{domain}"), "homes": homes}))
     };
-    let mut app = Router::new().route("/us/v1/import/homes", post(homes));
+    let edges =
+        ["eu", "us"].map(|name| json!({"domain": name, "url": format!("{address}/{name}")}));
+    let edges = Json(json!({"edges": edges, "location": "US"}));
+    let mut app = Router::new()
+        .route("/us/v1/import/homes", post(homes))
+        .route("/us/v1/edges", get(async move || edges.clone()));
     for domain in ["eu", "us"] {
         let calls = Arc::clone(&calls);
         let events = async move |body: String| {
@@ -84,6 +89,20 @@ async fn each_row_goes_to_its_own_domain_only() {
     assert_eq!(lines, [2, 5, 6, 7]);
     assert_eq!((&output[0]["linked"], &output[0]["left_out"]), (&json!(2), &json!(4)));
     assert!(!output[0].to_string().contains("lee"));
+}
+
+#[tokio::test]
+async fn a_refusal_for_a_running_domain_without_a_token_fails_the_import() {
+    let (address, calls) = start_routers(StatusCode::OK).await;
+    let flags = format!("--router {address}/us --token eu");
+    let table = "user,item,country,consent\nann,a,DE,granted\nraj,a,IN,withdrawn\n";
+    import_table(table, &flags).await.expect("the cluster has no domain for India");
+    let error = import_table(&format!("{table}bob,a,US,withdrawn\n"), &flags).await.unwrap_err();
+    assert!(
+        error.ends_with("line 4: the home is in the domain `us`, so add its --token"),
+        "{error}"
+    );
+    assert_eq!(*calls.lock(), ["eu: ann", "eu: ann"]);
 }
 
 #[tokio::test]

@@ -121,6 +121,23 @@ async fn a_withdrawal_without_one_home_goes_nowhere_and_fails_the_import() {
 }
 
 #[tokio::test]
+async fn an_unknown_word_for_a_choice_fails_the_import_and_the_known_ones_count() {
+    for (choices, expected, problem) in [
+        ("Opted out,on", r#""consent":"withdrawn""#, None),
+        ("nope!!x,off", r#""toggle":"off""#, Some("the consent is not understood")),
+        ("revoked,sometimes", r#""consent":"withdrawn""#, Some("write on or off")),
+    ] {
+        let file = format!(
+            "user,item,country,consent,toggle\nbert,mug,DE,granted,on\nanna,mug,DE,{choices}\n"
+        );
+        let (report, sent) = upload_orders(file.as_bytes(), json!({})).await;
+        assert!(sent.contains(expected), "{sent}");
+        assert_eq!(report.problem.is_some(), problem.is_some(), "{:?}", report.problem);
+        assert!(report.problem.unwrap_or_default().contains(problem.unwrap_or_default()));
+    }
+}
+
+#[tokio::test]
 async fn a_refusal_offers_the_columns_and_a_choice_answers_it() {
     let file = b"customer_id,quantity,zork\nanna,1,tent\n";
     let (report, _) = upload_orders(file, json!({})).await;

@@ -20,12 +20,15 @@ use crate::values::number::{is_positive_count, parse_rating};
 use crate::values::text::{fold_text, present_value, to_plain_text};
 use crate::values::time::is_time;
 use crate::values::words::{
-    find_undone_state, is_sum_label, parse_age_band, parse_consent, parse_flag,
+    find_undone_state, is_sum_label, parse_age_band, parse_consent, parse_flag, parse_switch,
 };
 
 const UNKNOWN_AGE: &str = "the age is not understood; write years, or a band such as 18+";
 const UNKNOWN_CONSENT: &str =
     "the consent is not understood; write none, granted, refused, withdrawn or parental";
+const UNKNOWN_SWITCH: &str =
+    "`toggle`, `sensitive_consent` or a purpose is not understood; write on or off";
+const SWITCH_ROLES: [ColumnRole; 4] = [Toggle, SensitiveConsent, Advertising, Notification];
 /// The facts that shops write only into the first row of an order.
 const ORDER_ROLES: [ColumnRole; 12] = [
     Shop,
@@ -118,6 +121,11 @@ impl<'a> EventConverter<'a> {
         if self.is_sum(cells) {
             return Err("a sum, not an event".to_owned());
         }
+        // An unknown word may be a refusal, which must not be lost in silence.
+        if let Some(problem) = self.find_unread_choice(cells) {
+            self.first_doubt.get_or_insert(problem);
+            return Err(problem.to_owned());
+        }
         if items.is_none() && (action.is_none() || self.is_page_view(cells)) {
             self.remarks.add_row(line, "no item by their nature, like a login or a page view");
             return Ok(Vec::new());
@@ -148,9 +156,8 @@ impl<'a> EventConverter<'a> {
         let at = self.read_time(cells)?.map(|time| time.to_string());
         let age = self.read_value(cells, Age);
         let age_band = age.map(|text| parse_age_band(text).ok_or(UNKNOWN_AGE)).transpose()?;
-        let consent = self.read_value(cells, Consent);
-        let consent = consent.map(|text| parse_consent(text).ok_or(UNKNOWN_CONSENT)).transpose()?;
-        let switched_off = self.list_switched_off(cells)?;
+        let consent = self.read_value(cells, Consent).and_then(parse_consent);
+        let switched_off = self.list_switched_off(cells);
         let (kind, value) = self.read_rating(line, kind, cells)?;
         if undone_state.is_none() {
             self.add_remarks(line, &person, &items, at.is_some());
@@ -224,24 +231,26 @@ impl<'a> EventConverter<'a> {
             region: self.read_value(cells, Region).map(str::to_owned),
             age_band: self.read_value(cells, Age).and_then(parse_age_band),
             consent: self.read_value(cells, Consent).and_then(parse_consent),
-            switched_off: self.list_switched_off(cells).unwrap_or_default(),
+            switched_off: self.list_switched_off(cells),
             ..EventRow::default()
         };
         row.into_restrictions()
     }
 
     /// Returns the switches that the person has turned off. One that is on permits nothing beyond the consent.
-    fn list_switched_off(&self, cells: &StringRecord) -> Result<Vec<ColumnRole>, String> {
-        let mut roles = Vec::new();
-        for role in [Toggle, SensitiveConsent, Advertising, Notification] {
-            let Some(text) = self.read_value(cells, role) else { continue };
-            match (fold_text(text).as_str(), parse_consent(text)) {
-                ("off", _) | (_, Some("refused" | "withdrawn")) => roles.push(role),
-                ("on", _) | (_, Some(_)) => {}
-                _ => return Err(format!("`{}` is not understood; write on or off", role.as_str())),
-            }
+    fn list_switched_off(&self, cells: &StringRecord) -> Vec<ColumnRole> {
+        let is_off =
+            |role: &ColumnRole| self.read_value(cells, *role).and_then(parse_switch) == Some(false);
+        SWITCH_ROLES.into_iter().filter(is_off).collect()
+    }
+
+    /// Returns the problem of a row whose consent or switch has an unknown word.
+    fn find_unread_choice(&self, cells: &StringRecord) -> Option<&'static str> {
+        if self.read_value(cells, Consent).is_some_and(|text| parse_consent(text).is_none()) {
+            return Some(UNKNOWN_CONSENT);
         }
-        Ok(roles)
+        let mut switches = SWITCH_ROLES.into_iter().filter_map(|role| self.read_value(cells, role));
+        switches.any(|text| parse_switch(text).is_none()).then_some(UNKNOWN_SWITCH)
     }
 
     fn is_page_view(&self, cells: &StringRecord) -> bool {

@@ -120,7 +120,17 @@ pub(crate) fn parse_consent(text: &str) -> Option<&'static str> {
     };
     named
         .or_else(|| has_word("unknown unset na", &word).then_some("none"))
+        .or_else(|| has_word("revoked optedout objected widerrufen", &word).then_some("withdrawn"))
         .or_else(|| flag().map(|is_given| if is_given { "granted" } else { "refused" }))
+}
+
+/// Returns whether a privacy switch is on. One without an answer counts as on.
+pub(crate) fn parse_switch(text: &str) -> Option<bool> {
+    match fold_text(text).as_str() {
+        "on" => Some(true),
+        "off" => Some(false),
+        _ => parse_consent(text).map(|answer| !matches!(answer, "refused" | "withdrawn")),
+    }
 }
 
 /// Returns the age band of `34`, `18+` or `25-34`. A range counts as its lowest age.
