@@ -389,6 +389,8 @@ class LaterDays(ServeStory):
             shutil.copytree(self.shop, self.root / "copy", symlinks=True)
         flags = ["--dir", "../copy", "--host", machine, "--port", 8480]
         self.assert_refused("make a trial.*--moved", *flags, launch=self.net.command(machine))
+        shutil.rmtree(self.root / "copy/pki")
+        self.assert_refused("make a trial.*--moved", *flags, launch=self.net.command(machine))
 
     def test_it_grows_to_three_nodes_and_a_second_domain_under_load(self):
         self.start_on("a", "--edge", "http://a:8080", "--backup", "../backup")

@@ -75,11 +75,11 @@ impl LocalOperator {
             && OperatorFolder::open(&self.to_access())?.read_roster(&self.domain)?.is_founded)
     }
 
-    /// Returns whether the cluster has further nodes or domains.
-    pub(crate) fn has_grown(&self) -> Result<bool, OperationError> {
-        // The operator may keep pki/ on another machine.
+    /// Returns whether the cluster may have further nodes or domains.
+    pub(crate) fn may_have_grown(&self) -> Result<bool, OperationError> {
+        // The operator of a grown cluster keeps pki/ on another machine.
         if !self.has_domain() {
-            return Ok(false);
+            return Ok(true);
         }
         let folder = OperatorFolder::open(&self.to_access())?;
         Ok(folder.bundle.domains.len() > 1 || folder.read_roster(&self.domain)?.nodes.len() > 1)

@@ -170,9 +170,9 @@ impl ServePlan {
     /// Keeps a copied node from joining the real cluster, where it would vote and store data under its original's name.
     fn check_copy(&self) -> CheckResult {
         let is_unconfirmed = self.is_new_copy && !self.args.moved;
-        if is_unconfirmed && !is_trial(&self.folder.data_dir()) && self.operator.has_grown()? {
+        if is_unconfirmed && !is_trial(&self.folder.data_dir()) && self.operator.may_have_grown()? {
             return refuse(
-                "this folder is a copy of a node that would call the other nodes of the real cluster: \
+                "this folder is a copy of a node that may call the other nodes of the real cluster: \
                  for staging, make a trial as in docs/guides/staging.md; if you have moved the folder, add --moved",
             );
         }
