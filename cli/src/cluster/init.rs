@@ -34,7 +34,8 @@ async fn send_trust_to_all(dir: &Path) -> Vec<String> {
 }
 
 /// Returns the lines of `[tokens]` that a new domain takes from the folder's first other one. With another kind of service
-/// it would apply laxer laws to the same apps, and with other users a refusal would not follow a person who moves.
+/// it would apply laxer laws to the same apps, and with other users a refusal would not follow a person who moves. Without
+/// the names of claims it would miss a child's age.
 fn inherit_token_settings(dir: &Path, issuer: Option<&str>) -> Result<String, OperationError> {
     let all = AccessArgs { dir: dir.to_owned(), domain: None, node: None };
     let Some(domain) = all.for_each_domain().into_iter().find_map(|access| access.domain) else {
@@ -47,7 +48,7 @@ fn inherit_token_settings(dir: &Path, issuer: Option<&str>) -> Result<String, Op
 
     let mut names = vec!["service", "anonymous_service", "clients"];
     if issuer.is_some() && issuer == find("issuer").and_then(toml::Value::as_str) {
-        names.push("users_of");
+        names.extend(["users_of", "claims"]);
     }
     Ok(names.into_iter().filter_map(|name| Some(format!("{name} = {}\n", find(name)?))).collect())
 }
@@ -155,11 +156,12 @@ mod tests {
 
         crate::pki::create_domain(dir, &"shop".parse().unwrap(), &"eu".parse().unwrap()).unwrap();
         let settings = "[tokens]\nissuer = 'https://login.example'\nusers_of = 'bailiwick'\n\
-            service = 'social'\nscopes = ['export']\n[tokens.clients]\nforum = 'social'\n";
+            claims = { age_band = 'age' }\nservice = 'social'\nscopes = ['export']\n[tokens.clients]\nforum = 'social'\n";
         std::fs::write(dir.join("eu").join(SETTINGS_FILE), settings).unwrap();
         let apps = "service = \"social\"\nclients = { forum = \"social\" }\n";
         assert_eq!(inherit_token_settings(dir, None).unwrap(), apps);
-        let with_users = format!("{apps}users_of = \"bailiwick\"\n");
+        let with_users =
+            format!("{apps}users_of = \"bailiwick\"\nclaims = {{ age_band = \"age\" }}\n");
         assert_eq!(inherit_token_settings(dir, issuer).unwrap(), with_users);
     }
 }
