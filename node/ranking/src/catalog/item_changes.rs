@@ -152,7 +152,7 @@ fn add_result(outcome: &mut CatalogOutcome, position: u32, result: Result<bool, 
 }
 
 /// Stores items. From log version 7 on, a new item gets the time `now_ms`, and any other keeps its own. From version 17
-/// on, a hidden item stays hidden, and one that comes without a vector or a sensitive mark keeps its own.
+/// on, a hidden item stays hidden, and one that comes without a vector, sensitive marks or former ids keeps its own.
 pub(super) fn put_items(
     items: Vec<StoredItem>,
     now_ms: i64,
@@ -174,6 +174,10 @@ pub(super) fn put_items(
                 item.is_withheld |= old.is_withheld;
                 if item.sensitive.is_empty() {
                     item.sensitive.clone_from(&old.sensitive);
+                }
+                // Users' blocks of a former id end with it.
+                if item.former_ids.is_empty() {
+                    item.former_ids.clone_from(&old.former_ids);
                 }
                 if !has_new_vector {
                     item.vector.clone_from(&old.vector);

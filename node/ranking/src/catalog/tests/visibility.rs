@@ -107,12 +107,13 @@ fn a_replaced_item_keeps_hide_its_vector_and_its_marks_but_old_entries_replay_as
         replica.group.log_version = version;
         replica.put_items([test_item("pot", &[1.0, 0.0])]);
         replica.patch_item(json!({"item": "pot", "expires_at": "2000-01-01T00:00:00Z"}));
-        replica.patch_item(json!({"item": "pot", "sensitive": ["health"]}));
+        replica.patch_item(json!({"item": "pot", "sensitive": ["health"], "former_ids": ["pan"]}));
         replica.put_items([test_item("pot", &[])]);
         assert_eq!(is_recommended(&replica), !is_kept);
         let items = read::list_items(&replica.group.reader(), "", true).unwrap().items;
         assert_eq!(items[0].vector.is_empty(), !is_kept);
         assert_eq!(items[0].sensitive.is_empty(), !is_kept);
+        assert_eq!(items[0].former_ids.is_empty(), !is_kept);
         replica.patch_item(json!({"item": "pot", "sensitive": []}));
         let items = read::list_items(&replica.group.reader(), "", true).unwrap().items;
         assert!(items[0].sensitive.is_empty());
