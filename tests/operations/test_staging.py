@@ -1,9 +1,11 @@
 """A backup has one writer, as docs/guides/staging.md tells it. These stories need no root."""
 
+import json
 import shutil
 import threading
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from unittest.mock import patch
+from urllib.request import urlopen
 
 from harness import PROGRAM, eventually, require, run_to_end
 from test_serve import ServeStory, find_free_port
@@ -106,6 +108,20 @@ class OneWriter(ServeStory):
         self.start("copy", "--backup", self.root / "own")
         self.run_in("copy", "backup", "now")
         self.assertIn("whole", self.run_in("copy", "backup", "verify"))
+
+    def test_a_copy_sends_no_client_to_its_original(self):
+        self.serves["shop"].stop()
+        self.start("shop", "--edge", "https://shop.example")
+        self.serves["shop"].stop()
+        for name, flags in [("copy", []), ("moved", ["--moved"])]:
+            shutil.copytree(self.root / "shop", self.root / name, symlinks=True)
+            self.start(name, *flags)
+        for name, edge in [("copy", self.edges["copy"]), ("moved", "https://shop.example")]:
+            eventually(lambda: self.list_edges(name) == [edge])
+
+    def list_edges(self, name):
+        with urlopen(f"{self.edges[name]}/v1/edges") as answer:
+            return [edge["url"] for edge in json.load(answer)["edges"]]
 
     def test_a_shop_that_was_not_lost_takes_its_backup_back(self):
         self.serves["shop"].stop()

@@ -9,7 +9,7 @@ use crate::erasure::{erase, send};
 use crate::last_choice::staff_client;
 
 /// Imports lines about Californians.
-async fn import(lines: Value) -> Value {
+pub async fn import(lines: Value) -> Value {
     expect(&staff_client("US-CA", "import", "us").await, "POST /v1/import/events", lines).await
 }
 
@@ -43,6 +43,21 @@ async fn a_nightly_file_withdraws_a_consent_when_it_changes_and_only_then() {
     anna.set_consent(json!({"consent": "granted"})).await;
     assert_eq!(import(changed).await["conflicts"], 1);
     assert_eq!(read_consent(&anna).await, "granted");
+}
+
+#[tokio::test]
+async fn a_refusal_in_a_bad_line_is_stored_or_reported() {
+    let anna = TestUser::new(cluster().await, "bad-line", "US-CA");
+    anna.set_consent(json!({"consent": "granted"})).await;
+    let mut bad_event = build_line("bad-line", "18+", "withdrawn");
+    bad_event["kind"] = "glance".into();
+    import(json!([build_line("bad-line", "18+", "granted")])).await;
+    let bad_home = json!({"person": "bad-line", "home": "DE", "toggle": "off"});
+
+    let answer = import(json!([bad_event, bad_home])).await;
+    assert_eq!(answer["unstored_refusals"].as_array().unwrap().len(), 1, "{answer}");
+    assert_eq!(answer["unstored_refusals"][0]["lines"], json!([2]), "{answer}");
+    assert_eq!(read_consent(&anna).await, "withdrawn");
 }
 
 #[tokio::test]

@@ -7,6 +7,7 @@ use bailiwick_tests::wait::eventually;
 use serde_json::{Value, json};
 
 use crate::backend::{call, connect, create_known_key, expect, expect_refusal, name_adult};
+use crate::imported_choices::import;
 
 const MOVE: &str = "POST /v1/me/move";
 const LONG: Duration = Duration::from_secs(60);
@@ -148,6 +149,32 @@ async fn events_since_the_release_a_repeat_and_a_return_refuse_no_move() {
     expect(&texan.0, MOVE, json!({"to": "DE"})).await;
     assert_eq!(expect(&german.0, MOVE, json!({"from": "US-TX"})).await["done"], true);
     assert_eq!(german.list_items().await, "beer boots");
+}
+
+#[tokio::test]
+async fn a_withdrawal_in_the_former_home_s_file_follows_the_user_once() {
+    let us = ShopBackend::open("filed", "us", "US-CA").await;
+    let india = ShopBackend::open("filed", "in", "IN").await;
+    let mover = us.settle("filed-1", "boots").await;
+    expect(&mover.0, MOVE, json!({"to": "IN"})).await;
+    let moved = india.name("filed-1");
+    assert_eq!(expect(&moved.0, MOVE, json!({"from": "US-CA"})).await["done"], true);
+    expect(&moved.0, "PUT /v1/me/consent", json!({"consent": "granted"})).await;
+
+    let file = json!([{"person": "filed-1", "consent": "withdrawn"}]);
+    let answer = import(file.clone()).await;
+    assert_eq!(answer["unstored_refusals"], json!([]), "{answer}");
+    eventually("the withdrawal arrives", LONG, || async {
+        let choices = expect(&moved.0, "GET /v1/me/consent", Value::Null).await;
+        (choices["consent"] == "withdrawn").ok_or(choices.to_string())
+    })
+    .await;
+
+    expect(&moved.0, "PUT /v1/me/consent", json!({"consent": "granted"})).await;
+    import(file).await;
+    assert_eq!(expect(&moved.0, "GET /v1/me/consent", Value::Null).await["consent"], "granted");
+    let child = import(json!([{"person": "filed-1", "age_band": "13"}])).await;
+    assert_eq!(child["unstored_refusals"][0]["lines"], json!([1]), "{child}");
 }
 
 #[tokio::test]

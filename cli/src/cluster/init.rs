@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use bailiwick_auth::OWN_ISSUER;
 use bailiwick_base::secret::{self, FileError};
 use bailiwick_core::ids::DomainId;
 use bailiwick_net::pki::TRUST_DIR;
@@ -45,6 +46,15 @@ fn inherit_token_settings(dir: &Path, issuer: Option<&str>) -> Result<String, Op
     let settings: toml::Table = toml::from_str(&read_or_empty(&file)?)
         .map_err(|error| OperationError::refused(format!("{}: {error}", file.display())))?;
     let find = |name: &str| settings.get("tokens")?.get(name);
+
+    if issuer.is_none()
+        && let Some(first) = find("issuer").and_then(toml::Value::as_str)
+        && find("users_of").and_then(toml::Value::as_str) != Some(OWN_ISSUER)
+    {
+        return Err(OperationError::refused(format!(
+            "the users of {domain} log in at {first}: add --issuer {first}, because otherwise a refusal would not follow a user who moves"
+        )));
+    }
 
     let mut names = vec!["service", "anonymous_service", "clients"];
     if issuer.is_some() && issuer == find("issuer").and_then(toml::Value::as_str) {
@@ -163,5 +173,10 @@ mod tests {
         let with_users =
             format!("{apps}users_of = \"bailiwick\"\nclaims = {{ age_band = \"age\" }}\n");
         assert_eq!(inherit_token_settings(dir, issuer).unwrap(), with_users);
+
+        let without_users = "[tokens]\nissuer = 'https://login.example'";
+        std::fs::write(dir.join("eu").join(SETTINGS_FILE), without_users).unwrap();
+        let refusal = inherit_token_settings(dir, None).unwrap_err().to_string();
+        assert!(refusal.contains("add --issuer https://login.example"), "{refusal}");
     }
 }

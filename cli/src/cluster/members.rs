@@ -116,6 +116,15 @@ impl OperatorSession {
         Ok(())
     }
 
+    /// Waits until a node has passed on the events that only it has. Blocks and undos are among them.
+    async fn empty_buffer(&self, name: &NodeName) -> Result<(), OperationError> {
+        self.wait_until(|survey| {
+            let node = survey.statuses_in(self.domain()).find(|node| node.node == name.as_str())?;
+            node.has_buffered_events.then(|| format!("{name} has buffered events"))
+        })
+        .await
+    }
+
     async fn hand_decisions_on(&self, name: &NodeName) -> Result<(), OperationError> {
         let survey = self.fetch_report().await?;
         if !survey
@@ -144,6 +153,7 @@ impl OperatorSession {
         if self.find_node(&survey, name).is_ok() || !roster.nodes.contains_key(name.as_str()) {
             self.check_leave(name).await?;
             self.take_leadership(name).await?;
+            self.empty_buffer(name).await?;
             self.hand_decisions_on(name).await?;
             self.hand_issuer_on(&survey, std::slice::from_ref(name)).await?;
             self.state(Action::Remove(name.to_string())).await?;

@@ -127,7 +127,7 @@ pub(crate) struct EventArgs {
     /// Product export that tells which item each SKU belongs to. It is read, not imported.
     #[arg(long, value_name = "FILE")]
     pub(super) items: Option<PathBuf>,
-    /// Add the items that the catalog lacks, with the file's titles. The first token also needs `catalog:write`.
+    /// Add the items that the catalog lacks, with the titles that two customers share. The first token also needs `catalog:write`.
     #[arg(long)]
     pub(super) add_items: bool,
     /// Send nothing before this part of a large file. An import that was stopped names it.

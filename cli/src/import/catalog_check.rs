@@ -11,6 +11,7 @@ use indicatif::ProgressBar;
 use super::batches::BatchSink as _;
 use super::error::ImportError;
 use super::items::ItemSink;
+use super::order_titles::OrderTitles;
 use super::retrying_client::RetryingClient;
 
 /// The most items that are looked up for a warning. They show whether two exports use the same ids.
@@ -24,6 +25,8 @@ pub(super) struct CatalogCheck {
     router: RetryingClient,
     /// The sink for the missing items, if they are to be added.
     additions: Option<ItemSink>,
+    added_count: u64,
+    titles: OrderTitles,
     checked: HashSet<String>,
     missing_count: usize,
     first_missing_line: Option<u64>,
@@ -39,6 +42,8 @@ impl CatalogCheck {
         Self {
             router,
             additions,
+            added_count: 0,
+            titles: OrderTitles::default(),
             checked: HashSet::new(),
             missing_count: 0,
             first_missing_line: None,
@@ -82,10 +87,15 @@ impl CatalogCheck {
             for row in &fees {
                 self.fees.add_row(row.line, FEE_REASON);
             }
-            for part in products.chunks(ItemSink::BATCH_ROWS) {
-                sink.send_batch(part.iter().map(|row| (row.line, event_to_item(row))).collect())
-                    .await?;
-            }
+            let before = sink.upserted;
+            let added = products.iter().map(|row| name_item(row, self.titles.add_item(row)));
+            send_items(sink, added.collect()).await?;
+            self.added_count += sink.upserted - before;
+
+            let titled = rows
+                .iter()
+                .filter_map(|(_, row)| Some(name_item(row, self.titles.confirm_title(row)?)));
+            send_items(sink, titled.collect()).await?;
         }
         Ok(())
     }
@@ -98,7 +108,7 @@ impl CatalogCheck {
                 "The token may not read the catalog, so the items were not looked up.".to_owned(),
             ],
             (Some(sink), _) => [
-                vec![format!("Items added to the catalog: {}", sink.upserted)],
+                vec![format!("Items added to the catalog: {}", self.added_count)],
                 sink.refused.to_sentences(),
                 self.fees.to_sentences(),
             ]
@@ -123,7 +133,18 @@ async fn find_missing_items<'a>(
     lookups.buffered(CONCURRENT_LOOKUPS).try_filter_map(futures::future::ok).try_collect().await
 }
 
-fn event_to_item(row: &EventRow) -> v1::PatchItemRequest {
-    let title = row.title.as_ref().unwrap_or(&row.item).clone();
-    v1::PatchItemRequest { item: row.item.clone(), title: Some(title), ..Default::default() }
+/// Returns the item of a row, after the row's line.
+fn name_item(row: &EventRow, title: &str) -> (u64, v1::PatchItemRequest) {
+    let title = Some(title.to_owned());
+    (row.line, v1::PatchItemRequest { item: row.item.clone(), title, ..Default::default() })
+}
+
+async fn send_items(
+    sink: &mut ItemSink,
+    items: Vec<(u64, v1::PatchItemRequest)>,
+) -> Result<(), ImportError> {
+    for part in items.chunks(ItemSink::BATCH_ROWS) {
+        sink.send_batch(part.to_vec()).await?;
+    }
+    Ok(())
 }

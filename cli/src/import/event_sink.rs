@@ -95,7 +95,7 @@ impl EventSink {
             if event.of.is_none() && !lacks_home(event) {
                 self.left_out.add_row(*line, SEVERAL_HOMES);
             }
-            if has_restriction(event) {
+            if event.has_restriction() {
                 self.unsent_refusals.add_row(*line, REFUSAL_WITHOUT_HOME);
             }
         }
@@ -153,32 +153,17 @@ impl EventSink {
     }
 
     /// Reports the refusals of people whose domain runs, and gets no row for lack of a token.
-    async fn report_foreign_refusals(
-        &mut self,
-        events: &[NumberedEvent],
-    ) -> Result<(), ImportError> {
-        let is_unsent = |(_, event): &&NumberedEvent| {
-            has_restriction(event) && self.homes.find_router(event.home.as_ref()).is_err()
-        };
-        let unsent: Vec<_> = events.iter().filter(is_unsent).collect();
-        if unsent.is_empty() {
-            return Ok(());
-        }
-
-        let missed = self.homes.fetch_missed_domains().await?;
-        for (line, event) in unsent {
-            if let Some(domain) = self.homes.find_domain(event.home.as_ref())
-                && missed.contains(domain)
-            {
+    fn report_foreign_refusals(&mut self, events: &[NumberedEvent]) {
+        for (line, event) in events.iter().filter(|(_, own)| own.has_restriction()) {
+            if let Some(domain) = self.homes.find_missed_domain(event.home.as_ref()) {
                 let reason = format!("the home is in the domain `{domain}`, so add its --token");
                 self.unsent_refusals.add_row(*line, &reason);
             }
         }
-        Ok(())
     }
 
     async fn send_by_domain(&mut self, events: Vec<NumberedEvent>) -> Result<(), ImportError> {
-        self.report_foreign_refusals(&events).await?;
+        self.report_foreign_refusals(&events);
         let mut by_domain = BTreeMap::new();
         for (line, event) in events {
             match self.homes.find_router(event.home.as_ref()) {
@@ -192,7 +177,7 @@ impl EventSink {
         let sending = by_domain
             .into_values()
             .map(|(router, events)| send_events(router, events, &self.progress, &self.call_size));
-        for (answer, left_out) in
+        for CallResult { answer, left_out, unstored_refusals } in
             futures::future::try_join_all(sending).await?.into_iter().flatten()
         {
             self.stored.linked += u64::from(answer.linked);
@@ -204,6 +189,7 @@ impl EventSink {
             self.stored.conflicts += u64::from(answer.conflicts);
             self.stored.linked_ids += u64::from(answer.linked_ids);
             self.left_out.add_report(left_out);
+            self.unsent_refusals.add_report(unstored_refusals);
         }
         Ok(())
     }
@@ -264,18 +250,6 @@ fn is_refusal(consent: &str) -> bool {
     matches!(consent, "refused" | "withdrawn")
 }
 
-/// Returns whether a row has a refusal or a child's age.
-fn has_restriction(event: &v1::ImportedEvent) -> bool {
-    let is_off = |switches: &v1::PurposeSwitches| {
-        switches.advertising() == "off" || switches.notification() == "off"
-    };
-    is_refusal(event.consent())
-        || event.toggle() == "off"
-        || event.sensitive() == "no"
-        || event.purposes.as_ref().is_some_and(is_off)
-        || !matches!(event.age_band(), "" | "18+" | "unknown")
-}
-
 /// Sends the refusals from a person's rows without a home to the home of that person's other rows.
 fn fill_in_homes(rows: &mut [NumberedEvent]) {
     let Some((_, located)) = rows.iter().find(|(_, own)| !lacks_home(own)) else { return };
@@ -302,13 +276,28 @@ fn spread_strictest(rows: &mut [NumberedEvent]) {
     }
 }
 
-/// Returns the answer to each call, and its left-out rows by their lines in the file.
+/// The answer to a call, with its reports by the lines of the file.
+struct CallResult {
+    answer: v1::ImportEventsResponse,
+    left_out: RowReport,
+    unstored_refusals: RowReport,
+}
+
+fn groups_to_report(groups: &[v1::LeftOutRows], call: &[NumberedEvent]) -> RowReport {
+    let mut report = RowReport::default();
+    for group in groups {
+        let lines = group.lines.iter().filter_map(|line| find_file_line(call, *line));
+        report.add_rows(group.count.into(), lines, &group.reason);
+    }
+    report
+}
+
 async fn send_events(
     router: &RetryingClient,
     events: Vec<NumberedEvent>,
     progress: &ProgressBar,
     size: &CallSize,
-) -> Result<Vec<(v1::ImportEventsResponse, RowReport)>, ImportError> {
+) -> Result<Vec<CallResult>, ImportError> {
     let mut answers = Vec::new();
     let mut unsent = events.as_slice();
     while !unsent.is_empty() {
@@ -318,12 +307,11 @@ async fn send_events(
             router.offer_lines(Method::POST, EVENTS_PATH, rows, size).await?;
         let Some(answer) = answer else { continue };
         unsent = rest;
-        let mut left_out = RowReport::default();
-        for group in &answer.left_out {
-            let lines = group.lines.iter().filter_map(|line| find_file_line(call, *line));
-            left_out.add_rows(group.count.into(), lines, &group.reason);
-        }
-        answers.push((answer, left_out));
+        answers.push(CallResult {
+            left_out: groups_to_report(&answer.left_out, call),
+            unstored_refusals: groups_to_report(&answer.unstored_refusals, call),
+            answer,
+        });
         progress.inc(call.len() as u64);
     }
     Ok(answers)

@@ -20,12 +20,14 @@ pub(super) struct HomeDirectory {
     routers: BTreeMap<String, RetryingClient>,
     /// The domain of each code that was asked last.
     domains: BTreeMap<String, String>,
+    running_domains: Vec<String>,
 }
 
 impl HomeDirectory {
     /// Checks each token, and finds the router of its domain.
     pub(super) async fn connect(clients: &ClusterClients) -> Result<Self, ImportError> {
         let mut routers = BTreeMap::new();
+        let mut running_domains = Vec::new();
         for client in std::iter::once(&clients.first).chain(&clients.others) {
             let answer = ask_homes(client, Vec::new()).await?;
             let router = match &answer.edge {
@@ -33,8 +35,10 @@ impl HomeDirectory {
                 _ => probe_router(client).await?,
             };
             routers.entry(answer.domain).or_insert(router);
+            running_domains = answer.running_domains;
         }
-        Ok(Self { any_router: clients.first.clone(), routers, domains: BTreeMap::new() })
+        let any_router = clients.first.clone();
+        Ok(Self { any_router, routers, domains: BTreeMap::new(), running_domains })
     }
 
     pub(super) async fn resolve_homes(
@@ -48,14 +52,14 @@ impl HomeDirectory {
         Ok(())
     }
 
-    /// Returns the domains that the cluster serves, and for which this command has no token. The page of an upload
-    /// names those itself.
-    pub(super) async fn fetch_missed_domains(&self) -> Result<BTreeSet<String>, ImportError> {
-        if self.any_router.is_upload() {
-            return Ok(BTreeSet::new());
-        }
-        let domains = self.any_router.list_edges().await?.edges.into_iter().map(|edge| edge.domain);
-        Ok(domains.filter(|domain| !self.routers.contains_key(domain)).collect())
+    /// Returns the domain of a home, if it has nodes and this command has no token for it. The page of an upload names
+    /// such domains itself.
+    pub(super) fn find_missed_domain(&self, home: Option<&String>) -> Option<&String> {
+        self.find_domain(home).filter(|domain| {
+            self.running_domains.contains(domain)
+                && !self.routers.contains_key(*domain)
+                && !self.any_router.is_upload()
+        })
     }
 
     /// Returns the domain of a resolved home.

@@ -85,7 +85,7 @@ pub(super) fn row_to_patch(
         expires_at: fields.convert_text(ExpiresAt, row.expires_at),
         min_age: fields.convert_number(&[MinAge, Adult], row.min_age),
         barred_in: fields.convert_list(BarredIn, row.barred_in),
-        sensitive: fields.convert_list(Sensitive, row.sensitive),
+        sensitive: if row.denies_sensitive { mark_present(row.sensitive) } else { row.sensitive },
         series: fields.convert_text(Series, row.series),
         episode: row.episode,
         vector: row.vector,

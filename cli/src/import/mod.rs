@@ -18,6 +18,7 @@ mod full_export;
 mod homes;
 mod item_patch;
 mod items;
+mod order_titles;
 mod output;
 mod private_attributes;
 mod progress;

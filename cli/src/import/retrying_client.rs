@@ -135,10 +135,6 @@ impl RetryingClient {
         }
     }
 
-    pub(super) async fn list_edges(&self) -> Result<v1::ListEdgesResponse, ImportError> {
-        self.call_router(Method::GET, "/v1/edges", JSON, Bytes::new()).await
-    }
-
     pub(super) async fn list_items(
         &self,
         after: &str,

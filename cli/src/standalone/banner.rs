@@ -9,7 +9,7 @@ use super::plan::{ProcessSettings, ServePlan};
 use crate::setup::{OperationError, print_line};
 
 const COPY_WARNING: &str = "This folder is a copy. It signs no erasure and no report, and leaves its original's backup alone. \
-    If it has the real data, run `bailiwick backup take-over`. For staging, give it its own --edge and --backup: see docs/guides/staging.md.";
+    If it has the real data, give it its --edge again, and run `bailiwick backup take-over`. For staging, give it its own --backup: see docs/guides/staging.md.";
 const TRIAL_WARNING: &str = "This is a trial. Nothing that you do here reaches the real cluster, so it signs no erasure and no report.";
 
 impl ServePlan {

@@ -37,6 +37,7 @@ pub(super) struct ServePlan {
     pub(super) host: String,
     /// True at the first start of a copied folder.
     pub(super) is_new_copy: bool,
+    has_tls: bool,
 }
 
 pub(super) struct ProcessSettings {
@@ -138,6 +139,7 @@ impl ServePlan {
         });
         Ok(Self {
             is_new_copy: has_original || is_new_copy(&folder.data_dir()),
+            has_tls: args.tls_key.is_some() || stored.router.find_text("tls.key").is_some(),
             operator: LocalOperator::new(&folder.pki_dir(), &domain),
             hosted: find_hosted_packs(&domain, &args.host_places)?,
             host: host.map_or_else(|| choose_host(node_ip), str::to_owned),
@@ -175,9 +177,9 @@ impl ServePlan {
     pub(super) fn edit_domain(&self, file: &mut SettingsFile) {
         if let Some(edge) = &self.args.edge {
             file.set_value("edge", edge.as_str());
-        } else if self.args.trial && !self.is_set_up() {
-            // The copy of pki/ names the real edge, and clients would go there.
-            file.set_value("edge", self.format_local_url(self.args.tls_key.is_some()));
+        } else if (self.args.trial && !self.is_set_up()) || self.has_copied_edge(file) {
+            // The copied settings name the real edge, and clients would go there.
+            file.set_value("edge", self.format_local_url(self.has_tls));
         }
         if self.args.trial && is_trial(&self.folder.data_dir()) {
             file.remove_backup();
@@ -188,6 +190,11 @@ impl ServePlan {
         if let (Some(issuer), None) = (&self.args.issuer, file.find_text("tokens.issuer")) {
             file.set_value("tokens.issuer", issuer.as_str());
         }
+    }
+
+    /// Returns whether a file has the edge of this folder's original.
+    fn has_copied_edge(&self, file: &SettingsFile) -> bool {
+        self.is_new_copy && !self.args.moved && file.find_text("edge").is_some()
     }
 
     fn edit_service(&self, file: &mut SettingsFile) {
@@ -206,6 +213,9 @@ impl ServePlan {
         let ProcessSettings { mut node, mut router, former_root } = stored;
         self.edit_domain(&mut node);
         self.edit_service(&mut router);
+        if self.has_copied_edge(&router) {
+            router.table.remove("edge");
+        }
         if has_new_ports {
             let [peers, edge, admin] = node_ports(self.node_port().into());
             node.set_value("listen.peers", SocketAddr::new(self.node_ip, peers).to_string());

@@ -169,7 +169,7 @@ export class Bailiwick extends EventTarget {
   /** Says whether the app has the user's consent to store on the device. `false` deletes what is there. */
   setStorageConsent(hasConsent: boolean): void {
     if (hasConsent && !this.isGuest && !this.#options.user) {
-      throw new TypeError("storage needs the option user, to tell the users of a device apart while it is offline");
+      throw new TypeError("storage needs the option user, to tell a device's users apart offline");
     }
     this.#store.setConsent(hasConsent);
     if (!hasConsent) this.#forgetPersonalData();
@@ -257,8 +257,7 @@ export class Bailiwick extends EventTarget {
   async #deliver(events: WaitingEvent[], place?: string): Promise<void> {
     const body = { events, receipt: this.#store.read("receipt") };
     try {
-      const options = { keepalive: true, place };
-      const answer = await this.#transport.call<Schemas["RecordEventsResponse"]>("POST", "/v1/events", body, options);
+      const answer = await this.#transport.call<Schemas["RecordEventsResponse"]>("POST", "/v1/events", body, { place });
       this.#noteWrite(answer);
       for (const [at, event] of events.entries()) {
         const fault = answer.errors.find(({ field }) => field.startsWith(`events[${at}]`));

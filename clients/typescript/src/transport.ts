@@ -17,9 +17,10 @@ const EVENT_ROUTES = /^\/v1\/(events|feedback)\b/;
 const HOME_ROUTES = /^\/v1\/(me|erasures)\b/;
 const QUICK_ROUTES = /^\/v1\/(recommendations|events|tokens|me\/consent)(\?|$)/;
 const REPEATABLE_POSTS = /^\/v1\/(recommendations|events|feedback|tokens|me\/(merge|move))\b/;
+/** The routes of events, privacy choices and erasure. Their requests go on when the page closes. */
+const LASTING_ROUTES = /^\/v1\/(events|me(\/consent)?)$/;
 
 interface CallOptions {
-  keepalive?: boolean;
   /** By default, it follows from the path. */
   destination?: Destination;
   /** The place where the request's events were made. By default, that of this visit. */
@@ -43,7 +44,7 @@ export class Transport {
   readonly #hasGpc: boolean;
 
   constructor({ edges, key, token, user, fetch: send = fetch }: ClientOptions) {
-    if (key && token) throw new TypeError("key and token are both set, a client takes one of them");
+    if (key && token) throw new TypeError("key and token are both set, a client takes one");
     // A browser's `fetch` throws if it is called as a method of another object.
     this.#fetch = (url, init) => send(url, init);
     this.edges = key ? findKeyDirectory(edges, send, key) : new EdgeDirectory(edges, send);
@@ -76,7 +77,7 @@ export class Transport {
       let answer, error;
       try {
         // Other scripts may have used up the page's quota for `keepalive`, so a later try does without it.
-        answer = await this.#sendAsUser(path, { ...init, keepalive: init.keepalive && tries === 1 });
+        answer = await this.#sendAsUser(path, { ...init, keepalive: tries === 1 && LASTING_ROUTES.test(path) });
         if (answer.response.ok) return answer;
         error = BailiwickError.fromResponse(answer.response.status, answer.body);
       } catch (thrown) {

@@ -194,3 +194,11 @@ test("a purchase keeps its price, quantity and currency", async (t) => {
   const [{ price, quantity, currency }] = listSent(cluster);
   assert.deepEqual([price, quantity, currency], [129.5, 2, "EUR"]);
 });
+
+test("a withdrawal and an erasure outlive a page", async (t) => {
+  const cluster = new FakeCluster(t);
+  const client = cluster.connect();
+  await client.setConsent({ consent: "withdrawn" });
+  await client.erase();
+  for (const path of ["/v1/me/consent", "/v1/me"]) assert.equal(cluster.listCalls(path).at(-1).keepalive, true);
+});

@@ -56,7 +56,7 @@ pub use server_keys::{
     KeyMode, KeyUse, TokenUser, generate_server_key, is_server_key, mint_domain_token,
     mint_user_token, refuse_without_key,
 };
-pub use settings::{RawTokens, SettingProblem, TokenSettings};
+pub use settings::{OWN_ISSUER, RawTokens, SettingProblem, TokenSettings};
 pub use verifier::TokenVerifier;
 
 /// The size of the largest token, in bytes.

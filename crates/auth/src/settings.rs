@@ -19,7 +19,7 @@ use super::jwks_refresh::parse_safe_url;
 
 pub(super) const AUDIENCE_DEFAULT: &str = "bailiwick";
 /// The issuer of the users of a cluster without a provider.
-const OWN_ISSUER: &str = "bailiwick";
+pub const OWN_ISSUER: &str = "bailiwick";
 /// An issuer whose clock is ahead would spoil every fresh token. At a token's end, an app just fetches a new one.
 const START_LEEWAY_S: u64 = 60;
 const END_LEEWAY_S: u64 = 5;
@@ -178,6 +178,26 @@ impl TokenSettings {
         key.client = client.clone();
         key.service = service.to_string();
         Ok(())
+    }
+
+    /// Returns the advice to replace a key that was made before the installation got a kind of service with more rules.
+    pub fn find_service_advice<'a>(
+        &self,
+        keys: impl IntoIterator<Item = &'a ServerKey>,
+    ) -> Option<String> {
+        let service = self.service?;
+        let first = self.first_issuer.as_ref().and_then(|name| self.issuers.get(name));
+        if first.map_or(&self.own_clients, |rules| &rules.clients).is_some() {
+            return None;
+        }
+        let key = keys.into_iter().find(|key| {
+            !key.is_revoked && is_backend_key(key) && key.service == Service::General.to_string()
+        })?;
+        Some(format!(
+            "the API key {} is for a `general` service, so the rules for `{service}` don't apply to its users: \
+             replace the key, or register your apps as `clients` under [tokens]",
+            key.name
+        ))
     }
 
     /// Returns the advice to state whose users a login names, if a backend's key is older than the first issuer.

@@ -41,7 +41,9 @@ function describeError(error) {
 /** Calls the edge that has served this page, unless `edge` is the address of another. */
 async function call(method, path, message, edge = ".") {
   const headers = { authorization: `Bearer ${sessionStorage.getItem("token")}`, "x-request-timeout-ms": "30000" };
-  const response = await fetch(edge.replace(/\/$/, "") + path, { method, headers, body: JSON.stringify(message), redirect: "manual" }).catch((cause) => {
+  // With `keepalive`, a change arrives even if the user leaves the page at once.
+  const init = { method, headers, body: JSON.stringify(message), redirect: "manual", keepalive: method !== "GET" };
+  const response = await fetch(edge.replace(/\/$/, "") + path, init).catch((cause) => {
     throw new ReadableError(formatText("no_answer"), { cause });
   });
   if (response.type === "opaqueredirect") throw new ReadableError(formatText("elsewhere"));

@@ -204,6 +204,7 @@ impl NodeComponents {
             machine: Arc::clone(&self.machine),
             order: Arc::clone(&self.order),
             has_stated_packs: false.into(),
+            event_buffer: Arc::clone(&self.event_buffer),
             planner: Arc::new(HolderPlanner {
                 mesh: Arc::clone(&self.mesh),
                 own: self.context.identity.node_id(),

@@ -119,6 +119,11 @@ impl StartContext<'_> {
             }
         }
         self.machine.upkeep.load_clean_watermark();
+        let place = self.config.storage.backup.as_ref().map(|backup| backup.place.to_string());
+        let is_copy = crate::backup::find_copy_kind(&self.config.data_dir).is_some();
+        if let Err(error) = self.machine.upkeep.former_backups.note_place(place, is_copy) {
+            tracing::error!(%error, "the place of the backup can't be noted");
+        }
         let groups = host.groups.clone();
         let raft_id = host.store.data_dir().raft_id();
         let hello = self.build_hello(

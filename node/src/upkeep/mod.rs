@@ -7,6 +7,7 @@
 //! ```
 
 mod expiry;
+mod former_backup;
 mod links;
 mod outbox;
 mod plain_counters;

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use bailiwick_core::ids::ItemId;
 use bailiwick_node_users::decode_anonymous_outcome;
 use bailiwick_node_users::read::list_plain_counters;
 use bailiwick_proto::failure::Failure;
@@ -18,10 +17,6 @@ impl Upkeep {
         if shard.group.reader().log_version() < LogVersion::COUNT_RELEASE {
             return Ok(());
         }
-        let is_sensitive = |item: &ItemId| {
-            let catalog = self.parts.catalog.view();
-            catalog.find_index(item).is_some_and(|row| catalog.is_sensitive(row))
-        };
         let mut after = Vec::new();
         loop {
             let reader = shard.group.reader().clone();
@@ -32,7 +27,7 @@ impl Upkeep {
             let command = shard.builder.seal_counters(
                 shard.group.reader(),
                 keys,
-                is_sensitive,
+                |item| self.parts.catalog.view().is_sensitive_id(item),
                 self.now(),
             )?;
             let command = self.parts.context.open_local(&command)?.clone();

@@ -14,6 +14,7 @@ use bailiwick_raft::store::checked_file::{read_checked, write_checked};
 use parking_lot::Mutex;
 use prost::Message as _;
 
+use super::former_backup::FormerBackups;
 use crate::config::NodeConfig;
 
 /// A rewrite waits this share of its period before it purges the log. Followers have the entries by then.
@@ -36,6 +37,7 @@ pub struct UpkeepStatus {
     pub(super) period: Duration,
     /// `None` without a backup.
     backup_days: Option<u16>,
+    pub(crate) former_backups: FormerBackups,
     clean_file: PathBuf,
     clean: Mutex<CleanMark>,
     pub(crate) backups: Mutex<BTreeMap<GroupId, BackupState>>,
@@ -61,6 +63,7 @@ impl UpkeepStatus {
             backup_days: config.storage.backup.as_ref().map(|backup| backup.kept_days),
             clean_file: config.data_dir.join("clean"),
             clean: Mutex::default(),
+            former_backups: FormerBackups::new(&config.data_dir),
             backups: Mutex::default(),
             keeps_versions: false.into(),
             lacks_conditions: false.into(),
@@ -142,6 +145,9 @@ impl UpkeepStatus {
         erased_at: UnixMillis,
         now: UnixMillis,
     ) -> Option<UnixMillis> {
+        if self.former_backups.find_advice().is_some() {
+            return Some(self.next_rewrite_end(now));
+        }
         let days = self.backup_days?;
         let backups = self.backups.lock();
         // After `cluster recover`, an earlier snapshot can have a later index.

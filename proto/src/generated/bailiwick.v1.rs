@@ -1686,6 +1686,10 @@ pub struct ImportEventsResponse {
     #[prost(uint32, tag = "9")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub choices: u32,
+    /// The rows with a refusal or a child's age that is not stored. Correct them, and send them again.
+    #[prost(message, repeated, tag = "10")]
+    #[serde(deserialize_with = "crate::json_field::read_messages")]
+    pub unstored_refusals: ::prost::alloc::vec::Vec<LeftOutRows>,
 }
 /// The rows that were left out for one reason.
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -1731,6 +1735,10 @@ pub struct ResolveHomesResponse {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
+    /// The domains that have nodes.
+    #[prost(string, repeated, tag = "4")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub running_domains: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]
@@ -2931,6 +2939,10 @@ pub struct NodeStatus {
     /// `trial` or `copy` if the node's data are not the real cluster's. It then signs no erasure and no report.
     #[prost(string, optional, tag = "20")]
     pub copy: ::core::option::Option<::prost::alloc::string::String>,
+    /// Whether events wait on this node alone, because their user shard had no quorum. Only its own domain is told.
+    #[prost(bool, tag = "21")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub has_buffered_events: bool,
 }
 #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(default)]

@@ -126,6 +126,8 @@ pub struct ImportRow {
     pub choices: ConsentChange,
     /// The times at which the user made them.
     pub answered_at: ChoiceTimes,
+    /// The time of the row's event, also if that event was left out.
+    pub at: Option<UnixMillis>,
     /// The event. A row without one states only the choices and the age.
     pub event: Option<CheckedEvent>,
     /// The identity that an earlier import may have given to the event.
@@ -215,6 +217,8 @@ pub fn check_guest_events(events: &[v1::Event]) -> ValidationResult<()> {
 pub fn validate_import_row(row: v1::ImportedEvent) -> ValidationResult<ImportRow> {
     let is_order_line =
         matches!(row.kind.parse(), Ok(EventKind::Purchase)) && !row.order().is_empty();
+    // A bad time is a fault of the event, and not of the choices.
+    let at = parse_time("at", row.at.as_deref()).ok().flatten();
     let has_event = !(row.id.is_empty() && row.item.is_empty() && row.kind.is_empty());
     let event = v1::Event {
         id: row.id,
@@ -242,7 +246,7 @@ pub fn validate_import_row(row: v1::ImportedEvent) -> ValidationResult<ImportRow
     };
 
     Ok(ImportRow {
-        former: row.former.filter(|_| has_event).map(validate_former).transpose()?,
+        former: row.former.map(validate_former).transpose()?,
         person: if is_order_line && row.person.is_empty() {
             None
         } else {
@@ -258,6 +262,7 @@ pub fn validate_import_row(row: v1::ImportedEvent) -> ValidationResult<ImportRow
         has_gpc: row.gpc == Some(true),
         choices: parse_choices(&choices)?,
         answered_at: parse_choice_times(&row.answered_at.unwrap_or_default())?,
+        at,
         event: has_event.then(|| validate_event("", event)).transpose()?,
     })
 }

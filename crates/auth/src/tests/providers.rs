@@ -155,3 +155,24 @@ fn a_provider_that_comes_after_a_backend_s_key_must_say_whose_users_it_names() {
         assert_eq!(rotate(None, scopes).unwrap(), "https://login.example");
     }
 }
+
+#[test]
+fn a_key_from_before_the_kind_of_service_is_named() {
+    let advise = |section: serde_json::Value, service: &str| {
+        let raw: crate::RawTokens = serde_json::from_value(section).unwrap();
+        let key = bailiwick_proto::v1::ServerKey {
+            name: "forum".into(),
+            scopes: vec!["events".into()],
+            service: service.into(),
+            ..Default::default()
+        };
+        crate::TokenSettings::try_from(&raw).unwrap().find_service_advice([&key])
+    };
+    assert!(advise(json!({"service": "social"}), "general").unwrap().contains("API key forum"));
+    assert_eq!(advise(json!({"service": "social"}), "social"), None);
+    assert_eq!(advise(json!({}), "general"), None);
+    assert_eq!(
+        advise(json!({"service": "social", "clients": {"forum": "general"}}), "general"),
+        None
+    );
+}

@@ -1,6 +1,6 @@
 //! Finds e-mail addresses that differ only in capitals. The cluster takes them for two people.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
 use crate::RowReport;
@@ -18,21 +18,34 @@ pub(super) struct AddressSurvey {
     spellings: HashMap<u64, u64>,
     has_capitals: bool,
     conflicts: RowReport,
+    /// The keys of `spellings` that have a second one.
+    conflicting_keys: HashSet<u64>,
+}
+
+fn hash_text(text: &str) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::default().hash_one(text)
 }
 
 impl AddressSurvey {
     pub(super) fn add_address(&mut self, line: u64, address: &str) {
-        let hasher = BuildHasherDefault::<DefaultHasher>::default();
-        let spelling = hasher.hash_one(address);
-        let key = hasher.hash_one(address.to_lowercase());
+        let spelling = hash_text(address);
+        let key = hash_text(&address.to_lowercase());
         self.has_capitals |= spelling != key;
         match self.spellings.get(&key) {
-            Some(first) if *first != spelling => self.conflicts.add_row(line, TWO_SPELLINGS),
+            Some(first) if *first != spelling => {
+                self.conflicts.add_row(line, TWO_SPELLINGS);
+                self.conflicting_keys.insert(key);
+            }
             None if self.spellings.len() < ADDRESSES_MAX => {
                 _ = self.spellings.insert(key, spelling)
             }
             _ => {}
         }
+    }
+
+    pub(super) fn has_two_spellings(&self, address: &str) -> bool {
+        !self.conflicting_keys.is_empty()
+            && self.conflicting_keys.contains(&hash_text(&address.to_lowercase()))
     }
 
     pub(super) fn add_notes(&self, notes: &mut Vec<String>) {

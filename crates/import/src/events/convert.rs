@@ -10,10 +10,10 @@ use super::money::LineAmount;
 use super::returns::{
     OrderLine, RETURNED_LINE, count_kept_pieces, is_test_order, read_parent_line,
 };
-use super::{EventFile, EventRow};
+use super::{EventFile, EventRow, FormerIdentity};
 use crate::ColumnRole::{self, *};
 use crate::RowReport;
-use crate::formats::{LIST_SEPARATOR, RowCells};
+use crate::formats::{LIST_SEPARATOR, RowCells, list_names};
 use crate::values::id::{is_formatted_id, unwrap_id};
 use crate::values::kind::RowAction;
 use crate::values::number::{is_positive_count, parse_rating};
@@ -26,8 +26,9 @@ use crate::values::words::{
 const UNKNOWN_AGE: &str = "the age is not understood; write years, or a band such as 18+";
 const UNKNOWN_CONSENT: &str =
     "the consent is not understood; write none, granted, refused, withdrawn or parental";
-const UNKNOWN_SWITCH: &str =
-    "`toggle`, `sensitive_consent` or a purpose is not understood; write on or off";
+const UNREADABLE_ROW: &str = "a row that can't be read may have a refusal; correct it";
+const DAMAGED_ID: &str = "a refusal or a child's age has a damaged person id; correct the id";
+const TWO_SPELLINGS: &str = "a refusal or a child's age reaches only one spelling of its address; add --lowercase-emails, or correct the address";
 const SWITCH_ROLES: [ColumnRole; 4] = [Toggle, SensitiveConsent, Advertising, Notification];
 /// The facts that shops write only into the first row of an order.
 const ORDER_ROLES: [ColumnRole; 12] = [
@@ -50,8 +51,8 @@ pub(super) struct EventConverter<'a> {
     order: OrderHead<'a>,
     /// The number of the current row among the readable ones. Lines don't tell rows apart, since JSON can have all in one.
     row_number: u64,
-    /// The first question for which a row was left out.
-    pub(super) first_doubt: Option<&'a str>,
+    /// The first question for which a row was left out, or for which a refusal may be lost.
+    pub(super) first_doubt: Option<String>,
     /// The rows that were read in a special way.
     pub(super) remarks: RowReport,
 }
@@ -101,12 +102,21 @@ impl<'a> EventConverter<'a> {
         Some((self.row_number, line))
     }
 
+    /// Returns the row's doubts that no column of the row answers.
+    fn list_doubts(&self, cells: &StringRecord) -> impl Iterator<Item = &'a PersonDoubt> {
+        let layout = &self.file.layout;
+        layout.doubts.iter().filter(|own| own.is_doubtful(cells)).filter(|own| match own.role {
+            Toggle => {
+                let choices = self.read_choices(cells);
+                choices.find_refusal().is_none() && !choices.switched_off.contains(&Toggle)
+            }
+            role => layout.columns.read_value(cells, role).is_none(),
+        })
+    }
+
     /// Returns the row's first doubt. One about the home comes first, since it decides where the row may go.
     fn find_doubt(&self, cells: &StringRecord) -> Option<&'a PersonDoubt> {
-        let layout = &self.file.layout;
-        let is_open = |own: &&PersonDoubt| layout.columns.read_value(cells, own.role).is_none();
-        let doubts = layout.doubts.iter().filter(is_open).filter(|own| own.is_doubtful(cells));
-        doubts.min_by_key(|own| own.role != Home)
+        self.list_doubts(cells).min_by_key(|own| own.role != Home)
     }
 
     pub(super) fn convert_row(
@@ -123,8 +133,20 @@ impl<'a> EventConverter<'a> {
         }
         // An unknown word may be a refusal, which must not be lost in silence.
         if let Some(problem) = self.find_unread_choice(cells) {
-            self.first_doubt.get_or_insert(problem);
-            return Err(problem.to_owned());
+            self.note_doubt(&problem);
+            return Err(problem);
+        }
+        if let Some(problem) = self.find_missed_person(cells)
+            && self.read_choices(cells).has_restrictions()
+        {
+            self.note_doubt(problem);
+        }
+        // A refusal or an age is about the person, so it matters even if the row gives no event.
+        let doubt = self.list_doubts(cells).find(|own| own.role != Home);
+        if let Some(doubt) = doubt
+            && self.read_person(cells).is_ok()
+        {
+            self.note_doubt(&self.find_doubt(cells).unwrap_or(doubt).question);
         }
         if items.is_none() && (action.is_none() || self.is_page_view(cells)) {
             self.remarks.add_row(line, "no item by their nature, like a login or a page view");
@@ -133,8 +155,7 @@ impl<'a> EventConverter<'a> {
         let is_unowned =
             matches!(action, Some(RowAction::Event("purchase"))) && self.is_unowned_order(cells);
         let person = if is_unowned { "" } else { self.read_person(cells)? };
-        let with_fraction =
-            self.read_value(cells, Person).and_then(|cell| layout.person_ids.find_former_id(cell));
+        let with_fraction = self.find_person_with_fraction(cells);
         let written_person = with_fraction.filter(|_| !is_unowned).unwrap_or(person);
         let person = layout.options.spell_person(person);
         // Another spelling goes before a tool's id, because only its link brings the person's refusals along.
@@ -150,14 +171,11 @@ impl<'a> EventConverter<'a> {
         let progress = layout.plays.read_progress(&layout.columns, kind, cells)?;
         let undone_state = self.check_order(kind, cells)?;
         if let Some(doubt) = self.find_doubt(cells).or(self.order.doubt) {
-            self.first_doubt.get_or_insert(&doubt.question);
+            self.note_doubt(&doubt.question);
             return Err(format!("left out, because {}", doubt.question));
         }
         let at = self.read_time(cells)?.map(|time| time.to_string());
-        let age = self.read_value(cells, Age);
-        let age_band = age.map(|text| parse_age_band(text).ok_or(UNKNOWN_AGE)).transpose()?;
-        let consent = self.read_value(cells, Consent).and_then(parse_consent);
-        let switched_off = self.list_switched_off(cells);
+        let EventRow { age_band, consent, switched_off, .. } = self.read_choices(cells);
         let (kind, value) = self.read_rating(line, kind, cells)?;
         if undone_state.is_none() {
             self.add_remarks(line, &person, &items, at.is_some());
@@ -218,6 +236,13 @@ impl<'a> EventConverter<'a> {
             return None;
         }
         let layout = &self.file.layout;
+        let choices = self.read_choices(cells);
+        if !choices.has_restrictions() {
+            return None;
+        }
+        let read = self.read_person(cells).ok()?;
+        let written = self.find_person_with_fraction(cells).unwrap_or(read);
+        let person = layout.options.spell_person(read);
         let mut doubts = self.find_doubt(cells).into_iter().chain(self.order.doubt);
         let home = if doubts.any(|doubt| doubt.role == Home) {
             Some(EventRow::UNKNOWN_HOME)
@@ -226,31 +251,66 @@ impl<'a> EventConverter<'a> {
         };
         let row = EventRow {
             line,
-            person: layout.options.spell_person(self.read_person(cells).ok()?),
+            former: (written != person).then(|| {
+                Box::new(FormerIdentity { person: Some(written.to_owned()), ..Default::default() })
+            }),
+            person,
+            at: self.read_time(cells).ok().flatten().map(|time| time.to_string()),
             home: home.map(str::to_owned),
             region: self.read_value(cells, Region).map(str::to_owned),
-            age_band: self.read_value(cells, Age).and_then(parse_age_band),
-            consent: self.read_value(cells, Consent).and_then(parse_consent),
-            switched_off: self.list_switched_off(cells),
-            ..EventRow::default()
+            ..choices
         };
         row.into_restrictions()
     }
 
-    /// Returns the switches that the person has turned off. One that is on permits nothing beyond the consent.
-    fn list_switched_off(&self, cells: &StringRecord) -> Vec<ColumnRole> {
-        let is_off =
-            |role: &ColumnRole| self.read_value(cells, *role).and_then(parse_switch) == Some(false);
-        SWITCH_ROLES.into_iter().filter(is_off).collect()
+    /// Notes a row whose cells can't be told apart.
+    pub(super) fn skip_unreadable_row(&mut self) {
+        let columns = &self.file.layout.columns;
+        if columns.has_role(Consent) || SWITCH_ROLES.iter().any(|role| columns.has_role(*role)) {
+            self.note_doubt(UNREADABLE_ROW);
+        }
     }
 
-    /// Returns the problem of a row whose consent or switch has an unknown word.
-    fn find_unread_choice(&self, cells: &StringRecord) -> Option<&'static str> {
-        if self.read_value(cells, Consent).is_some_and(|text| parse_consent(text).is_none()) {
-            return Some(UNKNOWN_CONSENT);
+    fn note_doubt(&mut self, question: &str) {
+        self.first_doubt.get_or_insert_with(|| question.to_owned());
+    }
+
+    /// Returns a row with only the age and the privacy choices. A switch that is on permits nothing beyond the consent.
+    fn read_choices(&self, cells: &StringRecord) -> EventRow {
+        let switched_off = SWITCH_ROLES
+            .into_iter()
+            .filter(|role| self.read_value(cells, *role).and_then(parse_switch) == Some(false));
+        EventRow {
+            age_band: self.read_value(cells, Age).and_then(parse_age_band),
+            consent: self.read_value(cells, Consent).and_then(parse_consent),
+            switched_off: switched_off.collect(),
+            ..EventRow::default()
         }
-        let mut switches = SWITCH_ROLES.into_iter().filter_map(|role| self.read_value(cells, role));
-        switches.any(|text| parse_switch(text).is_none()).then_some(UNKNOWN_SWITCH)
+    }
+
+    /// Returns the problem of a row whose age, consent or switch has an unknown word.
+    fn find_unread_choice(&self, cells: &StringRecord) -> Option<String> {
+        if self.read_value(cells, Consent).is_some_and(|text| parse_consent(text).is_none()) {
+            return Some(UNKNOWN_CONSENT.to_owned());
+        }
+        if self.read_value(cells, Age).is_some_and(|text| parse_age_band(text).is_none()) {
+            return Some(UNKNOWN_AGE.to_owned());
+        }
+        let role = SWITCH_ROLES.into_iter().find(|role| {
+            self.read_value(cells, *role).is_some_and(|text| parse_switch(text).is_none())
+        })?;
+        let name =
+            list_names([self.file.layout.columns.name_of(&self.file.table, role)].into_iter(), 1);
+        Some(format!("`{name}` is not understood; write on or off"))
+    }
+
+    /// Returns the reason why a refusal in this row would miss its person.
+    fn find_missed_person(&self, cells: &StringRecord) -> Option<&'static str> {
+        let cell = self.read_value(cells, Person)?;
+        match self.file.layout.person_ids.parse_id(Some(cell)) {
+            Ok(id) => self.file.survey.addresses.has_two_spellings(id).then_some(TWO_SPELLINGS),
+            Err(_) => unwrap_id(cell).map(|_| DAMAGED_ID),
+        }
     }
 
     fn is_page_view(&self, cells: &StringRecord) -> bool {
@@ -395,6 +455,10 @@ impl<'a> EventConverter<'a> {
         layout.options.gives_unowned
             && !self.order.id.is_empty()
             && person.and_then(unwrap_id).is_none_or(is_guest)
+    }
+
+    fn find_person_with_fraction<'b>(&'b self, cells: &'b StringRecord) -> Option<&'b str> {
+        self.file.layout.person_ids.find_former_id(self.read_value(cells, Person)?)
     }
 
     fn read_person<'b>(&'b self, cells: &'b StringRecord) -> Result<&'b str, String> {

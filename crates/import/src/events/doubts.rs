@@ -1,4 +1,4 @@
-//! Finds unread columns that may tell a person's country or age. A default in their place would apply the wrong law.
+//! Finds unread columns that may tell a person's country, age or refusal. A default in their place would be too lax.
 
 use bailiwick_core::ids::Jurisdiction;
 use bailiwick_core::places::place_to_code;
@@ -8,7 +8,7 @@ use crate::ColumnRole::{self, *};
 use crate::columns::{ADDRESSES, COUNTRIES, ColumnMap, UnreadColumn, has_name_word, split_words};
 use crate::formats::{Table, list_names};
 use crate::values::text::{fold_text, has_word, present_value};
-use crate::values::words::{parse_age_band, parse_flag};
+use crate::values::words::{parse_age_band, parse_flag, parse_switch};
 use crate::{ReadError, ReadOptions};
 
 /// Names of columns that only analytics tools write.
@@ -25,6 +25,15 @@ const BIRTH_WORDS: &str = "birth birthday birthdate birthyear born dob geburtsda
 /// Words that make an age that of something else than the person.
 const OTHER_AGES: &str =
     "item items product min minimum max limit rating account days hours seconds ms";
+const CONSENT_WORDS: &str =
+    "consent consented optin profiling gdpr einwilligung consentement consentimiento";
+/// Words that name a privacy choice only together with a permission or its denial. Alone they may be about a parcel or an engraving.
+const TOPIC_WORDS: &str = "personalization personalisation personalized personalised tracking track profile recommendations";
+const PERMITTING_WORDS: &str = "allow allows allowed accept accepts accepted enabled opt opted";
+const DENYING_WORDS: &str = "not withdrawn revoked refused denied disabled objected objection";
+const OPT_OUT_WORDS: &str = "optout optedout dnt gpc widerspruch";
+/// Words that make a choice one about something else than recommendations.
+const OTHER_CHOICES: &str = "marketing newsletter email mail sms phone whatsapp push terms";
 const ADULT_YEARS: i16 = 18;
 
 /// Returns whether the file comes from an analytics tool, which finds a visitor's country from the IP address.
@@ -73,9 +82,13 @@ enum DoubtRule {
     MinorFlag,
     /// A date with this year or a later one.
     BornSince(i16),
+    /// A no in a column of permissions.
+    NoPermission,
+    /// Anything but a no in a column of refusals, such as the date of one.
+    Refusal,
 }
 
-/// An unread column that may contradict the home or the age that the import would assume.
+/// An unread column that may contradict the home, the age or the choices that the import would assume.
 pub(super) struct PersonDoubt {
     column: usize,
     /// The role whose value ends the doubt in a row.
@@ -101,10 +114,13 @@ impl PersonDoubt {
                 (Home, "the person's country", DoubtRule::OtherCountry(home.and_then(parse_place)))
             } else if let Some(rule) = choose_age_rule(&own, year) {
                 (Age, "the person's age", rule)
+            } else if let Some(rule) = choose_refusal_rule(own.name) {
+                (Toggle, "a privacy choice", rule)
             } else {
                 continue;
             };
-            if read.is_chosen(role) {
+            // One column of choices does not answer what another one refuses.
+            if read.is_chosen(role) && !(role == Toggle && columns.has_role(Toggle)) {
                 continue;
             }
 
@@ -112,12 +128,19 @@ impl PersonDoubt {
             let flag = role.as_str();
             let reading = match rule {
                 DoubtRule::MinorFlag | DoubtRule::BornSince(_) => "add a column `age`".to_owned(),
+                DoubtRule::Refusal => "add a column `toggle` with on or off".to_owned(),
                 _ => format!("read it with --column '{flag}={name}'"),
             };
-            let question = format!(
-                "`{name}` looks like {meaning}: {reading}, or ignore it with --column '{flag}={}'",
-                columns.name_of(table, role)
-            );
+            let question = if role == Toggle && columns.has_role(Toggle) {
+                format!(
+                    "`{name}` looks like {meaning}: let the column `toggle` say the same, or remove `{name}`"
+                )
+            } else {
+                format!(
+                    "`{name}` looks like {meaning}: {reading}, or ignore it with --column '{flag}={}'",
+                    columns.name_of(table, role)
+                )
+            };
             doubts.push(Self { column: own.column, role, rule, question });
         }
         Ok(doubts)
@@ -129,7 +152,8 @@ impl PersonDoubt {
             DoubtRule::OtherCountry(home) => parse_place(text)
                 .is_some_and(|place| !home.as_ref().is_some_and(|home| home.is_within(&place))),
             DoubtRule::MinorAge => !matches!(parse_age_band(text), Some("18+" | "unknown")),
-            DoubtRule::MinorFlag => parse_flag(text) != Some(false),
+            DoubtRule::MinorFlag | DoubtRule::Refusal => parse_flag(text) != Some(false),
+            DoubtRule::NoPermission => parse_switch(text) == Some(false),
             DoubtRule::BornSince(year) => {
                 let numbers = text.split(|c: char| !c.is_ascii_digit());
                 numbers.filter_map(|it| it.parse::<i16>().ok()).any(|own| own >= *year)
@@ -162,5 +186,31 @@ fn choose_age_rule(own: &UnreadColumn<'_>, year: i16) -> Option<DoubtRule> {
         let has_ages =
             own.values().any(|it| parse_flag(it).is_none() && parse_age_band(it).is_some());
         (is_named(AGE_WORDS) && has_ages).then_some(DoubtRule::MinorAge)
+    }
+}
+
+fn choose_refusal_rule(name: &str) -> Option<DoubtRule> {
+    if has_name_word(name, OTHER_CHOICES) {
+        return None;
+    }
+    let has_topic = has_name_word(name, TOPIC_WORDS);
+    let has_consent = has_name_word(name, CONSENT_WORDS);
+    let has_opt = has_name_word(name, "opt opted");
+    // At the end of a name, `no` is a number.
+    let is_denied = has_name_word(name, DENYING_WORDS)
+        || split_words(name).first().is_some_and(|word| word == "no");
+
+    if has_name_word(name, OPT_OUT_WORDS)
+        || (has_opt && has_name_word(name, "out"))
+        || (is_denied && (has_topic || has_consent))
+    {
+        Some(DoubtRule::Refusal)
+    } else if has_consent
+        || (has_opt && has_name_word(name, "in"))
+        || (has_topic && has_name_word(name, PERMITTING_WORDS))
+    {
+        Some(DoubtRule::NoPermission)
+    } else {
+        None
     }
 }

@@ -48,7 +48,7 @@ pub struct EventOptions {
     pub person: Option<String>,
     /// The home of rows that name none, as a code. It is not written into them.
     pub home: Option<String>,
-    /// Whether rows are left out if an unread column contradicts that home, or suggests a minor.
+    /// Whether rows are left out if an unread column contradicts that home, or suggests a minor or a refusal.
     pub leaves_doubtful_out: bool,
     /// The currency of prices that name none, as a code of ISO 4217.
     pub currency: Option<&'static str>,
@@ -142,16 +142,32 @@ impl EventRow {
     /// The `home` of a row whose country is missing or in doubt. It names no jurisdiction.
     pub const UNKNOWN_HOME: &str = "?";
 
+    fn find_refusal(&self) -> Option<&'static str> {
+        self.consent.filter(|answer| matches!(*answer, "refused" | "withdrawn"))
+    }
+
+    fn find_minor_age(&self) -> Option<&'static str> {
+        self.age_band.filter(|band| !matches!(*band, "18+" | "unknown"))
+    }
+
+    fn has_restrictions(&self) -> bool {
+        self.find_refusal().is_some()
+            || self.find_minor_age().is_some()
+            || !self.switched_off.is_empty()
+    }
+
     /// Returns only the row's refusals and a child's age, if it has any. They hold even if its event is left out.
     pub fn into_restrictions(self) -> Option<Self> {
-        let Self { line, person, home, region, switched_off, .. } = self;
-        let consent = self.consent.filter(|answer| matches!(*answer, "refused" | "withdrawn"));
-        let age_band = self.age_band.filter(|band| !matches!(*band, "18+" | "unknown"));
-        let has_any = consent.is_some() || age_band.is_some() || !switched_off.is_empty();
+        let consent = self.find_refusal();
+        let age_band = self.find_minor_age();
+        let has_any = self.has_restrictions();
+        let Self { line, person, at, former, home, region, switched_off, .. } = self;
         (has_any && !person.is_empty()).then(|| Self {
             line,
             person,
             kind: Self::CHOICES,
+            at,
+            former,
             home,
             region,
             age_band,
@@ -263,6 +279,9 @@ impl EventFile {
         let [mut people, mut respelled, mut items]: [DistinctCounter; 3] = Default::default();
         self.table.scan_rows(&mut |line, cells| {
             let readable = cells.as_ref().ok().copied();
+            if readable.is_none() {
+                converter.skip_unreadable_row();
+            }
             let events =
                 cells.map_err(str::to_owned).and_then(|cells| converter.convert_row(line, cells));
             let events = events.inspect_err(|reason| summary.reported.add_row(line, reason));
@@ -307,7 +326,7 @@ impl EventFile {
             respelled_ids: respelled.estimate_count(),
             items: items.estimate_count(),
             notes,
-            doubt: converter.first_doubt.map(str::to_owned),
+            doubt: converter.first_doubt,
             ..summary
         })
     }

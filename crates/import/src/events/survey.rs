@@ -27,7 +27,7 @@ pub(super) struct EventSurvey {
     pub(super) has_ratings: bool,
     /// Whether any row has a negative quantity.
     pub(super) has_returns: bool,
-    addresses: AddressSurvey,
+    pub(super) addresses: AddressSurvey,
     /// The names in the file for each kind.
     actions: BTreeMap<&'static str, BTreeSet<String>>,
 }

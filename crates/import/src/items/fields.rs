@@ -183,6 +183,11 @@ impl ItemLayout {
             doubt,
             barred_in: list(BarredIn).collect(),
             sensitive: list(Sensitive).filter(|text| !is_denial(text)).collect(),
+            denies_sensitive: self
+                .columns
+                .read_cells(cells, Sensitive)
+                .map(str::trim)
+                .any(is_denial),
         }
     }
 
@@ -331,6 +336,7 @@ impl ItemLayout {
             former_ids: Vec::new(),
             min_age: group.limits.min_age,
             sensitive: group.limits.sensitive.clone(),
+            denies_sensitive: group.limits.denies_sensitive,
             barred_in: group.limits.barred_in.clone(),
             expires_at: self.parse_field(cells, ExpiresAt, parse_instant)?,
             vector: self.parse_field(cells, Vector, parse_vector)?.unwrap_or_default(),

@@ -89,6 +89,9 @@ pub struct ItemRow {
     pub barred_in: Vec<String>,
     /// The sensitive attributes that an interest in the item reveals.
     pub sensitive: Vec<String>,
+    /// Whether a cell says that the item is not sensitive. A blank one says nothing.
+    #[serde(skip)]
+    pub denies_sensitive: bool,
     pub vector: Vec<f32>,
     /// The price, the picture and the like, and the fields below `attributes`. A blank cell gives no value.
     #[serde(serialize_with = "write_present")]

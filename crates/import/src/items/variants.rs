@@ -63,6 +63,7 @@ pub(super) struct ItemLimits {
     pub(super) min_age: u32,
     pub(super) barred_in: Vec<String>,
     pub(super) sensitive: Vec<String>,
+    pub(super) denies_sensitive: bool,
     /// The reason to think that there is a further limit.
     pub(super) doubt: Option<String>,
 }
@@ -70,6 +71,7 @@ pub(super) struct ItemLimits {
 impl ItemLimits {
     fn add_limits(&mut self, other: Self) {
         self.min_age = self.min_age.max(other.min_age);
+        self.denies_sensitive |= other.denies_sensitive;
         self.doubt = self.doubt.take().or(other.doubt);
         for (all, own) in
             [(&mut self.barred_in, other.barred_in), (&mut self.sensitive, other.sensitive)]

@@ -185,3 +185,75 @@ fn an_implausible_catalog_gets_a_warning() {
     let notes = list_all_notes("id,title,price,image\na,A,0,https://example.org/a\nb,B,4,/b.jpg");
     assert!(!notes.contains(" of 2 "), "{notes}");
 }
+
+/// Returns the people of a file's events, and its open question.
+fn read_people(file: &str) -> (String, Option<String>) {
+    let (rows, summary) = with_file(file, |path| read_events(path, "home:DE").unwrap());
+    (rows.into_iter().map(|row| row.person).collect::<Vec<_>>().join(" "), summary.doubt)
+}
+
+#[test]
+fn an_unread_column_with_a_refusal_is_a_question() {
+    for (name, permitting, refusing) in [
+        ("profiling_consent", "yes", "no"),
+        ("allowPersonalization", "true", "false"),
+        ("opt_in", "1", "0"),
+        ("opted_out", "0", "1"),
+        ("do_not_track", "false", "true"),
+        ("no_profiling", "", "x"),
+        ("consent_withdrawn_at", "", "2026-03-01"),
+    ] {
+        let file = format!("user,item,{name}\nanna,a,{permitting}\nbert,a,{refusing}");
+        let (people, doubt) = read_people(&file);
+        assert_eq!(people, "anna", "{name}");
+        assert!(doubt.unwrap().contains(name));
+    }
+    for file in [
+        "user,item,event,opted_out\nanna,a,view,0\nanna,,login,1",
+        "user,item,toggle,opted_out\nanna,a,on,1",
+    ] {
+        assert!(read_people(file).1.unwrap().contains("opted_out"), "{file}");
+    }
+    assert_eq!(read_people("user,item,toggle,opted_out\nanna,a,off,1"), ("anna".to_owned(), None));
+    for name in ["Accepts Marketing", "newsletter_opt_out", "tracking_no", "personalized"] {
+        let file = format!("user,item,{name}\nanna,a,yes\nbert,a,no");
+        assert_eq!(read_people(&file), ("anna bert".to_owned(), None), "{name}");
+    }
+}
+
+#[test]
+fn a_restriction_that_may_miss_its_person_is_a_question() {
+    for (row, expected) in [
+        ("1.23E+11,a,withdrawn,30", Some("damaged person id")),
+        ("1.23E+11,a,granted,12", Some("damaged person id")),
+        ("1.23E+11,a,granted,30", None),
+        ("bert,a,granted,twelve", Some("the age is not understood")),
+        ("bert,a,granted,30,withdrawn,x", Some("can't be read")),
+        ("Anna@x.com,a,withdrawn,30", Some("--lowercase-emails")),
+        ("Anna@x.com,a,granted,30", None),
+        (",a,refused,30", None),
+    ] {
+        let good = "anna@x.com,a,granted,30\n".repeat(5);
+        let (_, doubt) = read_people(&format!("user,item,consent,age\n{good}{row}\n{good}"));
+        assert_eq!(doubt.is_some(), expected.is_some(), "{row}: {doubt:?}");
+        assert!(doubt.unwrap_or_default().contains(expected.unwrap_or_default()), "{row}");
+    }
+}
+
+#[test]
+fn only_a_denial_says_that_an_item_is_not_sensitive() {
+    let file = "id,title,sensitive\na,A,health\nb,B,\nc,C,no\nd,D,none";
+    let (items, _) = with_file(file, |path| read_items(path).unwrap());
+    let denials: Vec<_> = items.iter().map(|item| item.denies_sensitive).collect();
+    assert_eq!(denials, [false, false, true, true]);
+}
+
+#[test]
+fn a_refusal_without_an_event_keeps_its_time_and_its_former_spelling() {
+    let file = "user,item,event,time,consent\nbert,a,view,2026-03-01T10:00:00Z,granted\n\
+        Anna@x.com,,login,2026-03-02T10:00:00Z,withdrawn";
+    let (rows, _) = with_file(file, |path| read_events(path, "lowercase:1 undone:1").unwrap());
+    let EventRow { person, at, former, .. } = rows.last().unwrap();
+    assert_eq!((person.as_str(), at.as_deref()), ("anna@x.com", Some("2026-03-02T10:00:00Z")));
+    assert_eq!(former.as_ref().unwrap().person.as_deref(), Some("Anna@x.com"));
+}

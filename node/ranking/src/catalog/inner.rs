@@ -1,7 +1,7 @@
 //! The catalog's state in memory, and its updates from changed records.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::hash::{DefaultHasher, Hasher as _};
 use std::sync::Arc;
 
@@ -33,6 +33,8 @@ pub(super) struct CatalogState {
     pub(super) index_by_item: HashMap<ItemId, ItemIndex>,
     pub(super) index_by_sku: HashMap<ItemId, ItemIndex>,
     pub(super) former_ids: FormerIds,
+    /// The ids and SKUs of sensitive items that were deleted.
+    pub(super) sensitive_ids: HashSet<String>,
     pub(super) entries: Vec<Option<CatalogEntry>>,
     /// [`ItemMetadata::open_since`] of each item, with [`NEVER_OPEN`] for none.
     pub(super) open_times: Vec<UnixMillis>,
@@ -111,6 +113,12 @@ impl CatalogState {
                 if let Ok(item) = ItemId::new(item) {
                     self.remove_item(&item);
                 }
+            }
+            (Some(CatalogKey::SensitiveId(id)), Some(_)) => {
+                self.sensitive_ids.insert(id.to_owned());
+            }
+            (Some(CatalogKey::SensitiveId(id)), None) => {
+                self.sensitive_ids.remove(id);
             }
             (Some(CatalogKey::NamedRow(name)), value) => {
                 let stored = value.and_then(|value| NamedRowRecord::decode(value.clone()).ok());

@@ -12,6 +12,7 @@ use prost::Message as _;
 
 use super::hiding::date_to_field;
 use super::key::CatalogKey;
+use super::lasting_marks::{inherit_lost_marks, remember_lost_ids};
 use super::machine::{put_space, read_dimensions};
 use super::records::{FORMAT, drop_null_attributes, stored_to_metadata};
 use super::renames::{
@@ -99,10 +100,12 @@ fn store_item(
     mut item: StoredItem,
     old: Option<&StoredItem>,
     has_new_vector: bool,
+    version: LogVersion,
     view: &mut StateView<'_>,
 ) -> Result<bool, String> {
     check_former_ids(&item, view)?;
     inherit_from_former_items(&mut item, view);
+    let ended_records = inherit_lost_marks(&mut item, old, view);
     let item = &item;
     let dimensions = has_new_vector.then(|| read_dimensions(view));
     check_item(item, dimensions.flatten())?;
@@ -116,6 +119,12 @@ fn store_item(
         put_space(u32::try_from(item.vector.len()).unwrap_or_default(), view)?;
     }
     put_row(item, view)?;
+    for key in ended_records {
+        view.delete(&key);
+    }
+    if let Some(old) = old.filter(|_| version >= LogVersion::HIDDEN_ITEMS) {
+        remember_lost_ids(old, Some(item), view)?;
+    }
     link_former_ids(item, old.map_or(&[], |old| &old.former_ids), view)?;
     if has_new_skus {
         for own in old_skus {
@@ -190,7 +199,8 @@ pub(super) fn put_items(
         let loses_former_ids = old
             .as_ref()
             .is_some_and(|old| old.former_ids.iter().any(|id| !item.former_ids.contains(id)));
-        let result = store_item(item, old.as_ref(), has_new_vector, view).map_err(refuse_item);
+        let result =
+            store_item(item, old.as_ref(), has_new_vector, version, view).map_err(refuse_item);
         if result.is_ok() {
             outcome.lost_vectors.extend(loses_vector.then_some(position));
             outcome.lost_former_ids.extend(loses_former_ids.then_some(position));
@@ -276,7 +286,8 @@ fn patch_item(
     if old.as_ref() == Some(&item) {
         Ok(false)
     } else {
-        store_item(item, old.as_ref(), !is_sku && has_field("vector"), view).map_err(refuse_item)
+        store_item(item, old.as_ref(), !is_sku && has_field("vector"), version, view)
+            .map_err(refuse_item)
     }
 }
 
@@ -346,19 +357,38 @@ fn merge_sku(item: &mut StoredItem, mut change: StoredSku) {
 }
 
 /// Applies the only change that a log before version 8 has.
-pub(super) fn hide_item(hide: &HideItem, view: &mut StateView<'_>) -> CatalogOutcome {
+pub(super) fn hide_item(
+    hide: &HideItem,
+    version: LogVersion,
+    view: &mut StateView<'_>,
+) -> CatalogOutcome {
     let is_put = read_item(&hide.item, view).is_some_and(|old| {
-        store_item(StoredItem { hidden: hide.hidden, ..old.clone() }, Some(&old), false, view)
-            .is_ok()
+        store_item(
+            StoredItem { hidden: hide.hidden, ..old.clone() },
+            Some(&old),
+            false,
+            version,
+            view,
+        )
+        .is_ok()
     });
     CatalogOutcome { changed: is_put.into(), ..CatalogOutcome::default() }
 }
 
 /// Deletes an item with its SKUs, or one SKU. An item that loses its last SKU is hidden.
-pub(super) fn delete_item(id: &str, view: &mut StateView<'_>) -> CatalogOutcome {
+pub(super) fn delete_item(
+    id: &str,
+    version: LogVersion,
+    view: &mut StateView<'_>,
+) -> CatalogOutcome {
     let is_deleted = if view.get(&CatalogKey::Item(id).to_bytes()).is_some() {
         let item = read_item(id, view).unwrap_or_default();
         if let Err(refused) = pass_on_former_ids(&item, view) {
+            return CatalogOutcome { refused, ..CatalogOutcome::default() };
+        }
+        if version >= LogVersion::HIDDEN_ITEMS
+            && let Err(refused) = remember_lost_ids(&item, None, view)
+        {
             return CatalogOutcome { refused, ..CatalogOutcome::default() };
         }
         for own in &item.skus {
@@ -371,7 +401,7 @@ pub(super) fn delete_item(id: &str, view: &mut StateView<'_>) -> CatalogOutcome 
             let mut item = old.clone();
             item.skus.retain(|own| own.sku != id);
             item.hidden |= item.skus.is_empty();
-            store_item(item, Some(&old), false, view).is_ok()
+            store_item(item, Some(&old), false, version, view).is_ok()
         })
     };
     CatalogOutcome { changed: is_deleted.into(), ..CatalogOutcome::default() }

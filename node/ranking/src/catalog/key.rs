@@ -12,6 +12,8 @@ pub(super) enum CatalogKey<'a> {
     SkuOwner(&'a str),
     /// `f` + former id -> `SkuOwnerRecord`: the item that names the id in its `former_ids`.
     Successor(&'a str),
+    /// `x` + id -> `StoredItem` with only `sensitive`: an id or a SKU of a sensitive item that was deleted.
+    SensitiveId(&'a str),
     /// `r` + name -> `NamedRowRecord`: a row of recommendations that the operator has defined.
     NamedRow(&'a str),
     /// `d` + domain -> the public key of the domain's proofs. For a log before version 13, see [`super::domain_keys`].
@@ -30,6 +32,7 @@ impl<'a> CatalogKey<'a> {
             Self::Item(item) => (b"i", item),
             Self::SkuOwner(sku) => (b"k", sku),
             Self::Successor(former) => (b"f", former),
+            Self::SensitiveId(id) => (b"x", id),
             Self::NamedRow(name) => (b"r", name),
             Self::DomainKey(domain) if injected_bug!(SharePrefix) => (b"k", domain),
             Self::DomainKey(domain) => (b"d", domain),
@@ -47,6 +50,7 @@ impl<'a> CatalogKey<'a> {
             (b'k', domain) if injected_bug!(SharePrefix) => Some(Self::DomainKey(domain)),
             (b'k', sku) => Some(Self::SkuOwner(sku)),
             (b'f', former) => Some(Self::Successor(former)),
+            (b'x', id) => Some(Self::SensitiveId(id)),
             (b'r', name) => Some(Self::NamedRow(name)),
             (b'd', domain) => Some(Self::DomainKey(domain)),
             (b's', "") => Some(Self::Space),
@@ -68,7 +72,8 @@ mod tests {
         match key {
             CatalogKey::Item(_) => Some(CatalogKey::SkuOwner(name)),
             CatalogKey::SkuOwner(_) => Some(CatalogKey::Successor(name)),
-            CatalogKey::Successor(_) => Some(CatalogKey::NamedRow(name)),
+            CatalogKey::Successor(_) => Some(CatalogKey::SensitiveId(name)),
+            CatalogKey::SensitiveId(_) => Some(CatalogKey::NamedRow(name)),
             CatalogKey::NamedRow(_) => Some(CatalogKey::DomainKey(name)),
             CatalogKey::DomainKey(_) => Some(CatalogKey::Space),
             CatalogKey::Space => Some(CatalogKey::Generation),

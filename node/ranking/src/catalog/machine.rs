@@ -6,7 +6,9 @@ use bailiwick_ann::{Metric, VectorSpace};
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::limits;
 use bailiwick_proto::store::catalog_command::Change as Command;
-use bailiwick_proto::store::{CatalogCommand, CatalogOutcome, NamedRowRecord, SpaceRecord};
+use bailiwick_proto::store::{
+    CatalogCommand, CatalogOutcome, NamedRowRecord, SpaceRecord, StoredItem,
+};
 use bailiwick_raft::store::StoreError;
 use bailiwick_raft::store::machine::{
     CommandDecodeError, CommandPosition, StateChange, StateMachine, StateView,
@@ -16,6 +18,7 @@ use prost::Message as _;
 
 use super::item_changes::{delete_item, hide_item, patch_items, put_items};
 use super::key::CatalogKey;
+use super::lasting_marks::keep_later_marks;
 use super::private_attributes::{change_private_attributes, put_private_attributes};
 use super::records::{FORMAT, space_to_record};
 use crate::catalog::index_manifest;
@@ -36,7 +39,7 @@ impl CatalogMachine {
         Self { catalog, restored_until: None }
     }
 
-    /// Makes the machine skip the commands after a time, except those that make attributes private.
+    /// Makes the machine skip the commands after a time, except for the private attributes and the marks that they add.
     #[must_use]
     pub fn with_restore_time(self, restored_until: Option<UnixMillis>) -> Self {
         Self { restored_until, ..self }
@@ -119,6 +122,17 @@ fn set_named_row(
     CatalogOutcome { changed: changed.into(), ..CatalogOutcome::default() }
 }
 
+/// Returns the items that a command puts, or the values of its patches.
+fn list_item_values(change: &Command) -> Vec<&StoredItem> {
+    match change {
+        Command::PutItems(put) => put.items.iter().collect(),
+        Command::PatchItems(change) => {
+            change.patches.iter().filter_map(|patch| patch.values.as_ref()).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
 /// Decodes a command that this build can apply. A leader checks with it what it proposes.
 pub fn decode_catalog_command(bytes: &[u8]) -> Result<Command, CommandDecodeError> {
     decode_with_time(bytes).map(|(change, _)| change)
@@ -142,7 +156,12 @@ impl StateMachine for CatalogMachine {
             Ok((Command::ChangePrivateAttributes(change), at_ms)) => {
                 change_private_attributes(&change, self.is_undone(at_ms), view)
             }
-            Ok((_, at_ms)) if self.is_undone(at_ms) => CatalogOutcome::default(),
+            Ok((change, at_ms)) if self.is_undone(at_ms) => {
+                for later in list_item_values(&change) {
+                    keep_later_marks(later, at_ms, view);
+                }
+                CatalogOutcome::default()
+            }
             Ok((Command::PutItems(put), at_ms)) => {
                 put_items(put.items, at_ms, at.log_version, view)
             }
@@ -157,9 +176,9 @@ impl StateMachine for CatalogMachine {
                 None => refused_outcome("the row has no definition"),
             },
             Ok((Command::DeleteNamedRow(name), _)) => set_named_row(&name, None, view),
-            Ok((Command::HideItem(hide), _)) => hide_item(&hide, view),
+            Ok((Command::HideItem(hide), _)) => hide_item(&hide, at.log_version, view),
             Ok((Command::ResizeVectors(dimensions), _)) => resize_vectors(dimensions, view),
-            Ok((Command::DeleteItem(delete), _)) => delete_item(&delete.item, view),
+            Ok((Command::DeleteItem(delete), _)) => delete_item(&delete.item, at.log_version, view),
             Ok((Command::NameGeneration(naming), _)) => {
                 match index_manifest::publish_manifest(naming, at.index, view) {
                     Ok(()) => CatalogOutcome { changed: 1, ..CatalogOutcome::default() },

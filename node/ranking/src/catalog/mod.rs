@@ -11,6 +11,7 @@ mod index_manifest;
 mod inner;
 mod item_changes;
 mod key;
+mod lasting_marks;
 mod machine;
 mod number_column;
 mod private_attributes;

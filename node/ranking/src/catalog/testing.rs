@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use bailiwick_core::ids::{GroupId, ItemId};
+use bailiwick_core::ids::{GroupId, ItemId, UnixMillis};
 use bailiwick_core::ranking::{ItemIndex, ItemLookup as _};
 use bailiwick_proto::store::catalog_command::Change as Command;
 use bailiwick_proto::store::{CatalogCommand, CatalogOutcome, DeleteItem, PatchItems, PutItems};
@@ -30,6 +30,12 @@ impl CatalogReplica {
         let catalog = Arc::new(ItemCatalog::default());
         let machine = CatalogMachine::new(Arc::clone(&catalog));
         Self { catalog, machine, group: BareReplica::new(&GroupId::Catalog(0)) }
+    }
+
+    /// Treats all further changes as a restore to this moment does.
+    pub(crate) fn restore_to_now(&mut self) {
+        let now = UnixMillis(self.group.last_index.cast_signed());
+        self.machine = CatalogMachine::new(Arc::clone(&self.catalog)).with_restore_time(Some(now));
     }
 
     /// Applies a change as the next entry of the log.

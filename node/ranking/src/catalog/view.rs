@@ -135,6 +135,7 @@ impl ItemCatalog {
             CatalogKey::Generation,
             CatalogKey::PrivateAttributes,
             CatalogKey::Item(""),
+            CatalogKey::SensitiveId(""),
             CatalogKey::NamedRow(""),
         ];
         for prefix in kinds.map(CatalogKey::to_bytes) {
@@ -246,6 +247,14 @@ impl CatalogView<'_> {
     /// Returns whether an interest in the item reveals a sensitive attribute.
     pub fn is_sensitive(&self, index: ItemIndex) -> bool {
         self.metadata(index).is_some_and(|item| item.is_sensitive)
+    }
+
+    /// Does the same for any id or SKU, also of an item that was deleted.
+    pub fn is_sensitive_id(&self, item: &ItemId) -> bool {
+        match self.find_stored_index(item) {
+            Some(index) => self.is_sensitive(index),
+            None => self.state.sensitive_ids.contains(item.as_str()),
+        }
     }
 
     /// Sorts items as [`CatalogView::newest_items`] lists them.

@@ -18,6 +18,7 @@ use bailiwick_net::{Mesh, rpc};
 use bailiwick_node_cluster::control::{ControlState, ControlView};
 use bailiwick_node_cluster::replication::{HolderPlanner, PeerStatuses, RaftGroup, RaftGroups};
 use bailiwick_node_users::crypto::KeyRing as _;
+use bailiwick_node_users::event_buffer::EventBuffer;
 use bailiwick_proto::edge::node_server::Node;
 use bailiwick_proto::peer::StatusRequest;
 use bailiwick_proto::v1::cluster_server::Cluster;
@@ -56,6 +57,7 @@ pub struct ClusterService {
     /// True once the node has offered the cluster the packs of its `policies_dir`.
     pub(crate) has_stated_packs: AtomicBool,
     pub(crate) planner: Arc<HolderPlanner>,
+    pub(crate) event_buffer: Arc<EventBuffer>,
 }
 
 grpc_service!(
@@ -202,13 +204,17 @@ impl ClusterService {
             problems.iter().filter(|it| is_wanted(it)).map(|it| it.text.clone()).collect::<Vec<_>>()
         };
         let pending = select(|it| it.severity == Severity::Blocking);
+        let mut warnings = select(|it| it.severity == Severity::Warning);
+        if *reader == identity.domain {
+            warnings.extend(machine.upkeep.former_backups.find_advice());
+        }
         v1::NodeStatus {
             node: identity.name.to_string(),
             region: identity.region.to_string(),
             reachable: true,
             ready: pending.is_empty(),
             pending,
-            warnings: select(|it| it.severity == Severity::Warning),
+            warnings,
             draining: self.control.view().ledger.is_draining(&identity.node_id()),
             certificate_seconds_left: chain.first().map(|own| own.seconds_left(now)),
             certified_by: chain
@@ -227,6 +233,8 @@ impl ClusterService {
             round_trips_ms: self.list_round_trips(),
             silent_seconds: None,
             copy: self.context.find_copy_kind(),
+            has_buffered_events: *reader == identity.domain
+                && self.event_buffer.usage().batches > 0,
         }
     }
 
@@ -260,6 +268,9 @@ impl ClusterService {
         warnings.extend(tokens.find_guest_advice());
         warnings
             .extend(tokens.find_users_advice(view.ledger.list_server_keys(self.context.domain())));
+        warnings.extend(
+            tokens.find_service_advice(view.ledger.list_server_keys(self.context.domain())),
+        );
         warnings.extend(self.machine.upkeep.describe_versions());
         warnings.extend(self.machine.upkeep.describe_conditions());
         let mut whole =

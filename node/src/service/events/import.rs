@@ -22,7 +22,7 @@ use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::ChangeOrigin;
 use bailiwick_proto::v1::imports_server::Imports;
 use bailiwick_proto::v1::{self, ImportEventsResponse};
-use bailiwick_proto::validate::{self, AttributeAccess, ConsentChange, ImportRow, OrderCurrencies};
+use bailiwick_proto::validate::{self, AttributeAccess, ImportRow, OrderCurrencies};
 use bailiwick_raft::types::LogVersion;
 use futures::StreamExt as _;
 use tokio::task::coop::consume_budget;
@@ -70,6 +70,8 @@ struct UserRows {
     events: Vec<(u32, UserEvent)>,
     /// The lines without an event.
     choice_lines: Vec<u32>,
+    /// The lines with a refusal or a child's age.
+    restricting_lines: Vec<u32>,
     /// True if an event has no time. It may then be from before an erasure.
     lacks_times: bool,
     /// True if the former person of a line has refused. That may be this user, so the lines count as refused.
@@ -141,13 +143,10 @@ grpc_service!(
                 let domain = self.find_domain(&code.parse().ok()?)?;
                 Some((code, domain.to_string()))
             };
+            let view = self.control.view();
             Ok(Response::new(v1::ResolveHomesResponse {
-                edge: self
-                    .control
-                    .view()
-                    .domains
-                    .get(&domain)
-                    .and_then(|found| found.edge_url.clone()),
+                edge: view.domains.get(&domain).and_then(|found| found.edge_url.clone()),
+                running_domains: view.domains.keys().map(DomainId::to_string).collect(),
                 domain: domain.to_string(),
                 homes: request.homes.into_iter().filter_map(resolve).collect(),
             }))
@@ -190,17 +189,33 @@ impl ImportService {
     ) -> Result<BTreeMap<RowOwner, UserRows>, Failure> {
         let mut valid = Vec::new();
         for (line, row) in (1..).zip(rows) {
-            match self.validate_row(token, row) {
-                Ok(row) => valid.push((line, row)),
-                Err(failure) => report.leave_out(&failure.message, 1, [line]),
+            let choices = row.has_restriction().then(|| row.to_choices());
+            let failure = match self.validate_row(token, row) {
+                Ok(row) => {
+                    valid.push((line, row));
+                    continue;
+                }
+                Err(failure) => failure,
+            };
+            report.leave_out(&failure.message, 1, [line]);
+            // A fault of the event must not cost the user their refusal.
+            match choices.map(|row| self.validate_row(token, row)) {
+                Some(Ok(row)) => valid.push((line, row)),
+                Some(Err(failure)) => report.add_unstored_refusals(&failure.message, &[line]),
+                None => {}
             }
         }
+
         let renames = self.events.link_renamed_users(token, &valid).await?;
         report.linked_ids = renames.linked_ids;
-        let moved = valid.extract_if(.., |(_, row)| {
-            row.person.as_ref().is_some_and(|person| renames.departed.contains(person))
-        });
-        leave_out_all(HOME_ABROAD, moved.map(|(line, _)| line).collect(), report);
+        // Only the former id knows where its user has moved.
+        for (_, row) in &mut valid {
+            if let Some(former) = row.person.as_ref().and_then(|id| renames.departed.get(id)) {
+                row.person = Some(former.clone());
+                row.former = None;
+            }
+        }
+
         let former_lines = self.events.find_lines_of_former_users(token, &valid).await?;
         let mut users = BTreeMap::new();
         for (line, row) in valid {
@@ -258,10 +273,12 @@ impl ImportService {
         let owner = row.person.map(RowOwner::User).or(order.map(RowOwner::Order));
         let owner = owner.ok_or_else(|| Failure::invalid_field("person", "person is empty"))?;
         let mut rows = users.entry(owner).or_default();
-        let event_at = row.event.as_ref().and_then(|event| event.at);
-        let choices = ImportedChoices::from_row(row.choices, row.answered_at, event_at);
+        let choices = ImportedChoices::from_row(row.choices, row.answered_at, row.at);
         rows.stated = rows.stated.merge(UserClaim::ImportedFacts(&facts))?;
         rows.choices.add_row(choices);
+        if facts.is_minor() || choices.has_refusal() {
+            rows.restricting_lines.push(line);
+        }
         let Some(event) = row.event else {
             rows.choice_lines.push(line);
             return Ok(());
@@ -343,6 +360,35 @@ impl ImportService {
         Ok(known.facts().map(|facts| (facts.clone(), of_lines)))
     }
 
+    /// Sends the new refusals of a user who has moved away to the new home. Returns false if a restriction can't go there.
+    async fn forward_restrictions(
+        &self,
+        user: &LocalUser,
+        rows: &UserRows,
+    ) -> Result<bool, Failure> {
+        let EventService { context, users, .. } = &*self.events;
+        let known = users.read_known(user)?;
+        // Without a memory of the last import, a nightly file would override every new consent.
+        if !known.has_left()
+            || user.shard.group.require_log_version(LogVersion::IMPORTED_ANSWERS).is_err()
+        {
+            return Ok(false);
+        }
+
+        // The refusals are queued first, because once they are stored, a repeated import finds nothing new.
+        for patch in known.list_new_refusals(rows.choices, context.now()) {
+            if !users.forward_refusals(user, &patch.to_refusals(), patch.requested_at).await? {
+                return Ok(false);
+            }
+        }
+        let is_age_known = rows.stated.minor_age().is_none() || known.minor_age().is_some();
+        // A permission only notes that the file no longer refuses.
+        if rows.choices.has_refusal() || known.has_refusal() {
+            self.store_choices(user, rows.choices, known).await?;
+        }
+        Ok(is_age_known)
+    }
+
     /// Merges an import's choices into those that are `known`, and returns the result.
     async fn store_choices(
         &self,
@@ -355,7 +401,7 @@ impl ImportService {
         let is_remembered =
             user.shard.group.require_log_version(LogVersion::IMPORTED_ANSWERS).is_ok();
         let refusals = choices.select_refusals();
-        let has_refusal = refusals.to_answers() != ConsentChange::default();
+        let has_refusal = choices.has_refusal();
         let has_others = refusals.to_answers() != choices.to_answers();
 
         // An erasure stops a permission from before it, and no refusal.
@@ -466,12 +512,16 @@ impl ImportService {
         let user = match users.locate_subject(token, &subject).await {
             Err(failure) if failure.kind != ErrorKind::Unavailable => {
                 leave_out_all(&failure.message, list_lines(), &mut report);
+                report.add_unstored_refusals(&failure.message, &rows.restricting_lines);
                 return Ok((report, StoredEvents::default()));
             }
             found => found?.with_origin(ChangeOrigin::Import),
         };
         let Some((facts, choices)) = self.merge_rows(&user, &rows, &mut report).await? else {
             leave_out_all(HOME_ABROAD, list_lines(), &mut report);
+            if !Box::pin(self.forward_restrictions(&user, &rows)).await? {
+                report.add_unstored_refusals(HOME_ABROAD, &rows.restricting_lines);
+            }
             return Ok((report, StoredEvents::default()));
         };
         report.choices = u32::try_from(rows.choice_lines.len()).unwrap_or(u32::MAX);

@@ -1,6 +1,6 @@
 //! Finds the events that an earlier import has stored under another id, order number or user, and links renamed users.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use bailiwick_auth::VerifiedToken;
 use bailiwick_base::injected_bug;
@@ -35,8 +35,8 @@ pub(super) type NumberedRow = (u32, ImportRow);
 pub(super) struct RenameReport {
     /// The number of new links.
     pub(super) linked_ids: u32,
-    /// The new ids of users who have moved away.
-    pub(super) departed: BTreeSet<Subject>,
+    /// The former ids of users who have moved away, by their new ids.
+    pub(super) departed: BTreeMap<Subject, Subject>,
 }
 
 /// The fate that a line has met under the id of its former person. That id may as well be a stranger's, so nothing new is
@@ -91,7 +91,7 @@ impl EventService {
     async fn link_ids(
         &self,
         token: &VerifiedToken,
-        ids @ [_, new_id]: [&Subject; 2],
+        ids @ [former_id, new_id]: [&Subject; 2],
         home: &Jurisdiction,
     ) -> Result<RenameReport, Failure> {
         let mut report = RenameReport::default();
@@ -106,7 +106,9 @@ impl EventService {
         let [former, new] = named.as_slice() else { return Ok(report) };
         if self.users.read_known(&former.user)?.has_left() {
             let known = self.users.read_known(&new.user)?;
-            report.departed.extend((!known.has_records()).then(|| new_id.clone()));
+            if !known.has_records() {
+                report.departed.insert(new_id.clone(), former_id.clone());
+            }
         } else {
             report.linked_ids = Box::pin(self.users.link_renamed(former, new)).await?.into();
         }

@@ -133,8 +133,8 @@ impl EventService {
     /// Adds the item's sensitivity. A purchase also gets the item's kind, and the day of its list, whose revenue gets it.
     fn describe_event(&self, event: &mut UserEvent) {
         let catalog = self.catalog.view();
+        event.is_sensitive = catalog.is_sensitive_id(&event.item);
         let Some(row) = catalog.find_index(&event.item) else { return };
-        event.is_sensitive = catalog.is_sensitive(row);
         if event.kind != EventKind::Purchase {
             return;
         }

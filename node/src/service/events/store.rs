@@ -87,11 +87,7 @@ impl EventService {
         item: &ItemId,
         kind: EventKind,
     ) -> EventPlacement {
-        let catalog = self.catalog.view();
-        let sensitive = catalog
-            .find_index(item)
-            .filter(|row| catalog.is_sensitive(*row))
-            .map(|_| Signal::Sensitive);
+        let sensitive = self.catalog.view().is_sensitive_id(item).then_some(Signal::Sensitive);
         decision.place_event(sensitive.into_iter().chain([kind.required_signal()]).collect())
     }
 

@@ -84,7 +84,7 @@ impl UserAccess {
     }
 
     /// Queues refusals for the user's address. Returns whether there is one.
-    pub(super) async fn forward_refusals(
+    pub(in crate::service) async fn forward_refusals(
         &self,
         user: &LocalUser,
         refusals: &PassedRefusals,

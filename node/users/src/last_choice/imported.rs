@@ -12,8 +12,8 @@ use bailiwick_core::policy::{
 use bailiwick_proto::validate::{ChoiceTimes, ConsentChange};
 
 use super::purposes::DatedToggle;
-use super::{BEFORE_ANY_CHOICE, UserPrivacyState};
-use crate::{AnswerMeaning, StoredRequestFacts, UserAnswer};
+use super::{BEFORE_ANY_CHOICE, PurposeSwitches, UserPrivacyState};
+use crate::{AnswerMeaning, ConsentPatch, StoredRequestFacts, UserAnswer};
 
 /// The answer that a user's rows give to one question.
 #[derive(Debug, Clone, Copy)]
@@ -36,6 +36,16 @@ impl<T: UserAnswer> ImportedAnswer<T> {
 
     fn is_refusal(&self) -> bool {
         self.value.meaning() == AnswerMeaning::Refuses
+    }
+
+    /// Returns the value and the time of a refusal that the last import did not have. Without a time, it is made now.
+    fn date_new_refusal(
+        self,
+        was_refused: Option<bool>,
+        now: UnixMillis,
+    ) -> Option<(T, UnixMillis)> {
+        let is_new = self.is_refusal() && (self.answered_at.is_some() || was_refused != Some(true));
+        is_new.then(|| (self.value, self.answered_at.map_or(now, |at| at.min(now))))
     }
 
     /// Joins the answers of two rows. A refusal outranks a permission, and that an open question.
@@ -96,6 +106,11 @@ impl ImportedChoices {
             advertising: self.advertising.filter(ImportedAnswer::is_refusal),
             notification: self.notification.filter(ImportedAnswer::is_refusal),
         }
+    }
+
+    /// Returns whether any answer is a refusal.
+    pub fn has_refusal(self) -> bool {
+        self.select_refusals().to_answers() != ConsentChange::default()
     }
 
     /// Returns the answers without their times.
@@ -174,7 +189,50 @@ impl<T: UserAnswer> StoredAnswer<'_, T> {
     }
 }
 
+fn create_patch(requested_at: UnixMillis) -> ConsentPatch {
+    ConsentPatch { requested_at, ..ConsentPatch::default() }
+}
+
 impl UserPrivacyState {
+    /// Returns the refusals of an import that the new home of a user who has left must get, as changes with their times.
+    /// This domain no longer knows the user's answers, so only an unchanged file counts as older than those.
+    pub fn list_new_refusals(&self, stated: ImportedChoices, now: UnixMillis) -> Vec<ConsentPatch> {
+        let last = self.choices.imported;
+        let mut patches = Vec::new();
+        if let Some((value, at)) =
+            stated.consent.and_then(|it| it.date_new_refusal(last.consent, now))
+        {
+            patches.push(ConsentPatch { consent: Some(value), ..create_patch(at) });
+        }
+        if let Some((value, at)) =
+            stated.sensitive.and_then(|it| it.date_new_refusal(last.sensitive, now))
+        {
+            patches.push(ConsentPatch { sensitive: Some(value), ..create_patch(at) });
+        }
+        if let Some((value, at)) =
+            stated.toggle.and_then(|it| it.date_new_refusal(last.toggle, now))
+        {
+            patches.push(ConsentPatch { toggle: Some(value), ..create_patch(at) });
+        }
+        if let Some((value, at)) =
+            stated.advertising.and_then(|it| it.date_new_refusal(last.advertising, now))
+        {
+            patches.push(ConsentPatch {
+                purposes: PurposeSwitches::new(Some(value), None, at),
+                ..create_patch(at)
+            });
+        }
+        if let Some((value, at)) =
+            stated.notification.and_then(|it| it.date_new_refusal(last.notification, now))
+        {
+            patches.push(ConsentPatch {
+                purposes: PurposeSwitches::new(None, Some(value), at),
+                ..create_patch(at)
+            });
+        }
+        patches
+    }
+
     /// Returns whether the user permits something that an import refuses.
     pub fn contradicts(&self, imported: ImportedChoices) -> bool {
         let refusals = imported.select_refusals().to_answers();

@@ -129,3 +129,41 @@ fn the_sku_of_a_draft_tells_a_visitor_nothing_and_no_draft_is_new() {
     assert_eq!(view.find_sku_owner(&sku).unwrap().as_str(), "pot");
     assert_eq!(view.newest_items().chain(view.latest_items()).count(), 0);
 }
+
+fn list_sensitive(replica: &CatalogReplica, ids: &str) -> String {
+    let view = replica.catalog.view();
+    let ids = ids.split(' ').filter(|id| view.is_sensitive_id(&id.parse().unwrap()));
+    ids.collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn a_deleted_item_and_its_skus_stay_sensitive() {
+    let mut replica = stock_pot(json!({"sensitive": ["health"], "skus": ["s", "m", "l"]}));
+    replica.delete_item("s");
+    patch_pot(&mut replica, json!({"skus": ["l"]}));
+    replica.delete_item("pot");
+    assert_eq!(list_sensitive(&replica, "pot s m l pan"), "pot s m l");
+    replica.reload();
+    assert_eq!(list_sensitive(&replica, "pot s m l pan"), "pot s m l");
+
+    let pan = bailiwick_proto::v1::Item { skus: vec!["m".into()], ..test_item("pan", &[]) };
+    replica.put_items([test_item("pot", &[]), pan]);
+    assert_eq!(list_sensitive(&replica, "pot pan m"), "pot pan m");
+    patch_pot(&mut replica, json!({"sensitive": []}));
+    replica.delete_item("pot");
+    assert_eq!(list_sensitive(&replica, "pot"), "");
+}
+
+#[test]
+fn a_restore_to_an_earlier_time_keeps_later_marks() {
+    let mut replica = stock_pot(json!({"title": "Pot"}));
+    replica.restore_to_now();
+    let later = json!({"item": "pot", "title": "Wrong", "sensitive": ["health"], "hidden": true,
+        "published_at": "9999-01-01T00:00:00Z"});
+    assert_eq!(replica.patch_item(later), None);
+    assert_eq!(list_sensitive(&replica, "pot"), "pot");
+    assert!(!is_recommended(&replica));
+    let view = replica.catalog.view_for(AttributeAccess::Public, NOW);
+    assert_eq!(view.find_index(&"pot".parse().unwrap()), None);
+    assert_eq!(view.metadata(0).unwrap().title, "Pot");
+}
