@@ -116,8 +116,8 @@ class OneWriter(ServeStory):
         for name, flags in [("copy", []), ("moved", ["--moved"])]:
             shutil.copytree(self.root / "shop", self.root / name, symlinks=True)
             self.start(name, *flags)
-        for name, edge in [("copy", self.edges["copy"]), ("moved", "https://shop.example")]:
-            eventually(lambda: self.list_edges(name) == [edge])
+        eventually(lambda: self.list_edges("copy") == [self.edges["copy"]])
+        eventually(lambda: self.list_edges("moved") == ["https://shop.example"])
 
     def list_edges(self, name):
         with urlopen(f"{self.edges[name]}/v1/edges") as answer:

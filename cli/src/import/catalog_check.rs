@@ -88,8 +88,11 @@ impl CatalogCheck {
                 self.fees.add_row(row.line, FEE_REASON);
             }
             let before = sink.upserted;
-            let added = products.iter().map(|row| name_item(row, self.titles.add_item(row)));
-            send_items(sink, added.collect()).await?;
+            for row in &products {
+                self.titles.add_item(&row.item);
+            }
+            send_items(sink, products.iter().map(|row| name_item(row, &row.item)).collect())
+                .await?;
             self.added_count += sink.upserted - before;
 
             let titled = rows

@@ -10,15 +10,9 @@ use bailiwick_import::EventRow;
 pub(super) struct OrderTitles(HashMap<String, HashMap<String, String>>);
 
 impl OrderTitles {
-    /// Returns the title with which the item of a row is added. That of an order or a cart must wait for a second buyer.
-    pub(super) fn add_item<'a>(&mut self, row: &'a EventRow) -> &'a str {
-        match &row.title {
-            Some(title) if !matches!(row.kind, "purchase" | "cart") => title,
-            _ => {
-                self.0.insert(row.item.clone(), HashMap::new());
-                &row.item
-            }
-        }
+    /// Notes an item that was added with its id as its title.
+    pub(super) fn add_item(&mut self, item: &str) {
+        self.0.insert(item.to_owned(), HashMap::new());
     }
 
     /// Returns the row's title, if its item has none yet and another customer has bought it under that title.
@@ -56,15 +50,12 @@ mod tests {
     fn a_title_is_published_once_two_customers_have_it() {
         let mut titles = OrderTitles::default();
         let engraved = build_order("anna", "Ring for Tom Berger");
-        assert_eq!(titles.add_item(&engraved), "ring");
+        titles.add_item("ring");
         let unowned = build_order("", "Ring for Tom Berger");
         for row in [&unowned, &engraved, &engraved, &unowned, &build_order("bert", "Ring")] {
             assert_eq!(titles.confirm_title(row), None);
         }
         assert_eq!(titles.confirm_title(&build_order("cleo", "Ring")), Some("Ring"));
         assert_eq!(titles.confirm_title(&build_order("dora", "Ring")), None);
-
-        let view = EventRow { kind: "view", ..build_order("anna", "Ring") };
-        assert_eq!(OrderTitles::default().add_item(&view), "Ring");
     }
 }

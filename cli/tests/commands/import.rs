@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use axum::routing::{get, post};
+use axum::routing::post;
 use axum::{Json, Router};
 use bailiwick_base::TaskSupervisor;
 use http::{HeaderMap, StatusCode};
@@ -43,14 +43,12 @@ async fn start_routers(first_status: StatusCode) -> (String, Arc<Mutex<Vec<Strin
         let domain = headers["authorization"].to_str().unwrap().trim_start_matches("Bearer ");
         let known = [("DE", "eu"), ("US", "us"), ("IN", "in")].into_iter();
         let homes: Value = known.filter(|(code, _)| body.contains(code)).collect();
-        Json(json!({"domain": domain, "edge": format!("{base}/{domain}"), "homes": homes}))
+        Json(json!({
+            "domain": domain, "edge": format!("{base}/{domain}"), "homes": homes,
+            "running_domains": ["eu", "us"],
+        }))
     };
-    let edges =
-        ["eu", "us"].map(|name| json!({"domain": name, "url": format!("{address}/{name}")}));
-    let edges = Json(json!({"edges": edges, "location": "US"}));
-    let mut app = Router::new()
-        .route("/us/v1/import/homes", post(homes))
-        .route("/us/v1/edges", get(async move || edges.clone()));
+    let mut app = Router::new().route("/us/v1/import/homes", post(homes));
     for domain in ["eu", "us"] {
         let calls = Arc::clone(&calls);
         let events = async move |body: String| {

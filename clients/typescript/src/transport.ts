@@ -44,7 +44,7 @@ export class Transport {
   readonly #hasGpc: boolean;
 
   constructor({ edges, key, token, user, fetch: send = fetch }: ClientOptions) {
-    if (key && token) throw new TypeError("key and token are both set, a client takes one");
+    if (key && token) throw new TypeError("set either key or token");
     // A browser's `fetch` throws if it is called as a method of another object.
     this.#fetch = (url, init) => send(url, init);
     this.edges = key ? findKeyDirectory(edges, send, key) : new EdgeDirectory(edges, send);
@@ -135,8 +135,9 @@ export class Transport {
       return { response, body: isJson ? (JSON.parse(text) as Answer["body"]) : undefined };
     } catch (cause) {
       init.signal?.throwIfAborted();
-      // A browser refuses `keepalive` at once if its quota is used up. That is no fault of the edge.
-      if (!init.keepalive || timeout.aborted) this.edges.penalize(edge);
+      // A browser refuses `keepalive` at once if its quota is used up. That is no fault of the edge, but a privacy
+      // choice must not wait to find out.
+      if (!init.keepalive || init.method !== "POST" || timeout.aborted) this.edges.penalize(edge);
       throw new BailiwickError({ kind: "uncertain", message: `no answer from ${edge}` }, { cause });
     }
   }

@@ -120,8 +120,7 @@ impl StartContext<'_> {
         }
         self.machine.upkeep.load_clean_watermark();
         let place = self.config.storage.backup.as_ref().map(|backup| backup.place.to_string());
-        let is_copy = crate::backup::find_copy_kind(&self.config.data_dir).is_some();
-        if let Err(error) = self.machine.upkeep.former_backups.note_place(place, is_copy) {
+        if let Err(error) = self.machine.upkeep.former_backups.note_place(place) {
             tracing::error!(%error, "the place of the backup can't be noted");
         }
         let groups = host.groups.clone();

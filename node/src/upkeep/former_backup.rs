@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 
 use bailiwick_base::secret::replace_public_file;
 
+use crate::backup::find_copy_kind;
+
 /// The file with the place that the settings named at the last start.
 const PRESENT_FILE: &str = "backup-place";
 /// The file with the earlier places, one in each line. The operator deletes it to say that they are gone.
@@ -34,26 +36,27 @@ impl FormerBackups {
         Self { data_dir: data_dir.to_owned() }
     }
 
-    /// Notes the place of the backup at a start. A copy of a node forgets all places, because they are its original's.
-    pub(crate) fn note_place(&self, place: Option<String>, is_copy: bool) -> io::Result<()> {
-        let present = Vec::from_iter(place.filter(|_| !is_copy));
+    /// Notes the place of the backup at a start.
+    pub(crate) fn note_place(&self, place: Option<String>) -> io::Result<()> {
+        let present = Vec::from_iter(place);
         let last = read_lines(&self.data_dir.join(PRESENT_FILE))?;
-        if present == last && !is_copy {
+        if present == last {
             return Ok(());
         }
 
         let mut former = read_lines(&self.data_dir.join(FORMER_FILE))?;
         former.extend(last);
-        former.retain(|place| !is_copy && !present.contains(place));
+        former.retain(|place| !present.contains(place));
         write_lines(&self.data_dir.join(FORMER_FILE), &former)?;
         write_lines(&self.data_dir.join(PRESENT_FILE), &present)
     }
 
-    /// Returns what the operator must do, if a former backup may still exist.
+    /// Returns what the operator must do, if a former backup may still exist. A copy of a node says nothing, because its
+    /// former backup is that of its original.
     pub(crate) fn find_advice(&self) -> Option<String> {
         let path = self.data_dir.join(FORMER_FILE);
         let places = read_lines(&path).unwrap_or_else(|error| vec![error.to_string()]);
-        (!places.is_empty()).then(|| {
+        (!places.is_empty() && find_copy_kind(&self.data_dir).is_none()).then(|| {
             format!(
                 "no erasure is complete while the former backup at {} keeps erased users: \
                  delete that backup unless it is the present one under another name, and then the file {}",
@@ -72,17 +75,20 @@ mod tests {
     fn a_backup_that_was_left_counts_until_its_note_is_deleted() {
         let dir = tempfile::tempdir().unwrap();
         let backups = FormerBackups::new(dir.path());
-        let start = |place: Option<&str>, is_copy| {
-            backups.note_place(place.map(str::to_owned), is_copy).unwrap();
+        let start = |place: Option<&str>| {
+            backups.note_place(place.map(str::to_owned)).unwrap();
             backups.find_advice()
         };
-        assert_eq!([start(None, false), start(Some("/mnt/a"), false)], [None, None]);
-        assert!(start(Some("s3://b/"), false).unwrap().contains("at /mnt/a keeps"));
-        assert!(start(Some("/mnt/a"), false).unwrap().contains("at s3://b/ keeps"));
-        assert!(start(None, false).unwrap().contains("s3://b/ and /mnt/a"));
+        assert_eq!([start(None), start(Some("/mnt/a"))], [None, None]);
+        assert!(start(Some("s3://b/")).unwrap().contains("at /mnt/a keeps"));
+        assert!(start(Some("/mnt/a")).unwrap().contains("at s3://b/ keeps"));
+        assert!(start(None).unwrap().contains("s3://b/ and /mnt/a"));
 
         std::fs::remove_file(dir.path().join(FORMER_FILE)).unwrap();
-        assert_eq!([start(None, false), start(Some("/mnt/c"), false)], [None, None]);
-        assert_eq!(start(Some("/mnt/staging"), true), None);
+        assert_eq!([start(None), start(Some("/mnt/c"))], [None, None]);
+        crate::backup::mark_as_copy(dir.path()).unwrap();
+        assert_eq!(start(Some("/mnt/d")), None);
+        crate::backup::mark_as_original(dir.path(), 1).unwrap();
+        assert!(backups.find_advice().unwrap().contains("at /mnt/c keeps"));
     }
 }

@@ -65,6 +65,14 @@ pub(super) fn add_home_columns(table: &Table, read: &ReadOptions, columns: &mut 
     }
 }
 
+/// Keeps a column such as `consent_withdrawn_at` from counting as the time of the events. It then raises a doubt.
+pub(super) fn drop_refusal_time(table: &Table, read: &ReadOptions, columns: &mut ColumnMap) {
+    let rule = choose_refusal_rule(columns.name_of(table, Time));
+    if matches!(rule, Some(DoubtRule::Refusal)) && !read.is_chosen(Time) {
+        columns.remove_role(Time);
+    }
+}
+
 fn are_countries<'a>(values: impl Iterator<Item = &'a str>) -> bool {
     let (countries, others): (Vec<_>, Vec<_>) = values.partition(|it| parse_place(it).is_some());
     countries.len() > 4 * others.len()

@@ -7,7 +7,7 @@ use bailiwick_core::ids::Subject;
 use csv::StringRecord;
 
 use super::EventOptions;
-use super::doubts::{PersonDoubt, add_home_columns, is_located};
+use super::doubts::{PersonDoubt, add_home_columns, drop_refusal_time, is_located};
 use super::implied_kind::{ImpliedKind, imply_kind};
 use super::plays::{PlayUnits, settle_plays};
 use super::returns::settle_order_lines;
@@ -91,6 +91,7 @@ impl EventLayout {
         settle_shop(table, read, &options, &mut columns, notes);
         settle_order_lines(table, read, &mut columns);
         add_home_columns(table, read, &mut columns);
+        drop_refusal_time(table, read, &mut columns);
         let ImpliedKind { kind: implied_kind, cause, rival } = imply_kind(path, table, &columns);
         remove_false_roles(table, read, &options, implied_kind, &mut columns);
         remove_located_home(table, read, &mut columns, notes);

@@ -66,16 +66,19 @@ fn add_marks(item: &mut StoredItem, marks: &[String]) {
 
 /// Applies those parts of a change that a restore to an earlier time keeps: sensitive marks, Hide and a later launch.
 pub(super) fn keep_later_marks(later: &StoredItem, changed_ms: i64, view: &mut StateView<'_>) {
-    let Some(old) = read_item(&later.item, view) else { return };
-    let mut item = old.clone();
-    add_marks(&mut item, &later.sensitive);
-    item.is_withheld |= later.is_withheld;
-    if later.published_ms > changed_ms.max(old.published_ms) {
-        item.published_ms = later.published_ms;
-    }
-    if item != old
-        && let Err(error) = put_row(&item, view)
-    {
+    let kept = match read_item(&later.item, view) {
+        Some(mut item) => {
+            add_marks(&mut item, &later.sensitive);
+            item.is_withheld |= later.is_withheld;
+            if later.published_ms > changed_ms.max(item.published_ms) {
+                item.published_ms = later.published_ms;
+            }
+            put_row(&item, view)
+        }
+        // A feed will bring the item again, perhaps without its sensitive marks.
+        None => remember_lost_ids(later, None, view),
+    };
+    if let Err(error) = kept {
         tracing::error!(%error, "a restored item can't take its later marks");
     }
 }

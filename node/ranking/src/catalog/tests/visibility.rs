@@ -161,7 +161,8 @@ fn a_restore_to_an_earlier_time_keeps_later_marks() {
     let later = json!({"item": "pot", "title": "Wrong", "sensitive": ["health"], "hidden": true,
         "published_at": "9999-01-01T00:00:00Z"});
     assert_eq!(replica.patch_item(later), None);
-    assert_eq!(list_sensitive(&replica, "pot"), "pot");
+    assert_eq!(replica.patch_item(json!({"item": "new", "sensitive": ["health"]})), None);
+    assert_eq!(list_sensitive(&replica, "pot new"), "pot new");
     assert!(!is_recommended(&replica));
     let view = replica.catalog.view_for(AttributeAccess::Public, NOW);
     assert_eq!(view.find_index(&"pot".parse().unwrap()), None);
