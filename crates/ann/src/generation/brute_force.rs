@@ -12,14 +12,19 @@ pub(crate) const SCAN_RESCORE_EXTRA_MIN: usize = 32;
 const BLOCK: usize = 64;
 /// A filter may be called for this many times as many nodes as may be compared.
 const FILTER_CALLS_FACTOR: usize = 4;
+/// A filter is dense if it passes at least one node in this many.
+const DENSE_SHARE: usize = 4;
 
 impl<P: Fn(u32) -> bool> FrozenSearch<'_, P> {
     /// Calls `visit` with every node that may match. It stops if `visit` returns false, or if the filter was called
     /// too often. Returns whether it reached the end. If no filter was called, some of the nodes may not match.
     #[inline(always)]
-    pub(crate) fn visit_candidates(&self, visit: impl FnMut(u32) -> bool) -> bool {
-        let row_map = &self.frozen.row_map;
-        match self.match_hint {
+    pub(crate) fn visit_candidates(
+        &self,
+        match_hint: MatchHint<'_>,
+        visit: impl FnMut(u32) -> bool,
+    ) -> bool {
+        match match_hint {
             MatchHint::AllLive | MatchHint::NearlyAllLive => {
                 (0u32..).take(self.frozen.node_count()).all(visit)
             }
@@ -31,16 +36,8 @@ impl<P: Fn(u32) -> bool> FrozenSearch<'_, P> {
             MatchHint::SlotSet(slots) => self.nodes_of_slots(slots).all(visit),
             MatchHint::NodeList(nodes) => nodes.iter().copied().all(visit),
             MatchHint::NodeBitmap(words, _) => visit_set_bits(words, visit),
-            MatchHint::Rows(rows) if row_map.is_one_to_one() => {
-                rows.iter().filter_map(|row| row_map.slot_of_row(row)).all(visit)
-            }
-            MatchHint::Rows(rows) => {
-                let of_row = |row| row_map.slot_of_row(row).map(|slot| row_map.node_of_slot(slot));
-                let mut nodes: Vec<u32> = rows.iter().filter_map(of_row).collect();
-                nodes.sort_unstable();
-                nodes.dedup();
-                nodes.into_iter().all(visit)
-            }
+            // In the order of the nodes, the codes arrive twice as fast as in that of the rows.
+            MatchHint::Rows(rows) => visit_set_bits(&self.frozen.rows_to_nodes(rows), visit),
         }
     }
 
@@ -74,7 +71,12 @@ impl<P: Fn(u32) -> bool> FrozenSearch<'_, P> {
     /// next block arrive.
     #[inline(always)]
     #[expect(clippy::indexing_slicing, reason = "a full block is emptied at once")]
-    pub(crate) fn scan_matches(&self, budget: usize, scratch: &mut SearchScratch) -> SearchStats {
+    pub(crate) fn scan_matches(
+        &self,
+        matches: usize,
+        budget: usize,
+        scratch: &mut SearchScratch,
+    ) -> SearchStats {
         let graph = &self.frozen.graph;
         let query = graph.quantizer.encode_query(self.params.query);
         let SearchScratch { candidates, scored_ids, .. } = scratch;
@@ -93,7 +95,13 @@ impl<P: Fn(u32) -> bool> FrozenSearch<'_, P> {
                 }
             }
         };
-        let whole = self.visit_candidates(|node| {
+        // If many nodes pass, comparing all costs less than asking the filter about each.
+        let is_dense = matches * DENSE_SHARE >= self.frozen.node_count();
+        let match_hint = match self.match_hint {
+            MatchHint::Unknown if is_dense => MatchHint::AllLive,
+            hint => hint,
+        };
+        let whole = self.visit_candidates(match_hint, |node| {
             next[filled] = node;
             filled += 1;
             compared += 1;

@@ -22,6 +22,7 @@ use crate::graph::links::NeighborGraph;
 use crate::graph::prune::PruneScratch;
 use crate::graph::reorder::{breadth_first_order, renumber_links};
 use crate::graph::{build, inner_product};
+use crate::memory::bitmap::Bitmap;
 use crate::memory::huge_pages::HugePageBuf;
 use crate::memory::matrix::{Matrix, MatrixView};
 use crate::options::{IndexOptions, VectorPrecision};
@@ -160,6 +161,18 @@ impl FrozenIndex {
 
     pub(crate) fn node_count(&self) -> usize {
         self.graph.adjacency.node_count()
+    }
+
+    /// Returns the nodes of some rows, as one bit for each node.
+    pub(crate) fn rows_to_nodes(&self, rows: &Bitmap) -> Vec<u64> {
+        let mut nodes = vec![0_u64; self.node_count().div_ceil(64)];
+        rows.iter().filter_map(|row| self.row_map.slot_of_row(row)).for_each(|slot| {
+            let node = self.row_map.node_of_slot(slot);
+            if let Some(word) = nodes.get_mut((node >> 6) as usize) {
+                *word |= 1 << (node & 63);
+            }
+        });
+        nodes
     }
 
     /// The node's vector. If it has to be decoded, this puts it into `buffer`.

@@ -17,8 +17,8 @@ pub enum SearchPlan {
     TwoHop,
 }
 
-/// The cost of a comparison in a scan. In a graph search it is 1, because that keeps an order and fetches links.
-const SCAN_COST: f32 = 0.4;
+/// The comparisons of a scan that take as long as one of a graph search, which keeps an order and fetches links.
+const SCANNED_PER_STEP: usize = 4;
 /// The cost of a two-hop search, relative to a graph search without a filter.
 const TWO_HOP_COST: f32 = 9.0;
 /// The share of matches below which two hops no longer connect them.
@@ -36,6 +36,16 @@ const GRAPH_SEARCH_NODES_MIN: usize = 1024;
 const CODE_ERROR_SAMPLES: usize = 256;
 /// Codes are too coarse if their error exceeds this share of the distance to a node's farthest neighbour.
 const CODE_ERROR_MAX: f32 = 0.25;
+
+/// The facts about a search that decide its plan.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct SearchSize {
+    /// The number of nodes that pass the filter.
+    pub(crate) matches: usize,
+    pub(crate) nodes: usize,
+    pub(crate) ef: usize,
+    pub(crate) has_second_start: bool,
+}
 
 /// The comparisons of a graph search, as measured: `base + per_ef * ef`.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -87,21 +97,35 @@ impl CostModel {
         (base >= 1.0 && per_ef >= 1.0 && per_ef.is_finite()).then_some(Self { base, per_ef })
     }
 
-    /// The cheapest plan to find the best `ef` of `matches` matching nodes among `nodes`.
-    pub(crate) fn choose_plan(&self, matches: usize, nodes: usize, ef: usize) -> SearchPlan {
+    fn count_steps(&self, ef: f32) -> f32 {
+        self.base + self.per_ef * ef
+    }
+
+    /// Returns the cheapest plan.
+    pub(crate) fn choose_plan(&self, size: SearchSize) -> SearchPlan {
+        let SearchSize { matches, nodes, ef, has_second_start } = size;
         let share = (matches as f32 / nodes.max(1) as f32).clamp(f32::MIN_POSITIVE, 1.0);
-        let cost = |ef: f32| self.base + self.per_ef * ef;
-        let two_hop =
-            if share < TWO_HOP_SHARE_MIN { f32::INFINITY } else { cost(ef as f32) * TWO_HOP_COST };
+        let walks = if has_second_start { 2.0 } else { 1.0 };
+        // Two hops have no second start, and without it they miss the clusters that it would find.
+        let two_hop = if share < TWO_HOP_SHARE_MIN || has_second_start {
+            f32::INFINITY
+        } else {
+            self.count_steps(ef as f32) * TWO_HOP_COST
+        };
         let ways = [
-            (matches as f32 * SCAN_COST, SearchPlan::Scan),
-            (cost(ef as f32 / share), SearchPlan::PostFilter),
+            (count_steps_per_scan(matches) as f32, SearchPlan::Scan),
+            (walks * self.count_steps(ef as f32 / share), SearchPlan::PostFilter),
             (two_hop, SearchPlan::TwoHop),
         ];
         ways.into_iter()
             .min_by(|a, b| a.0.total_cmp(&b.0))
             .map_or(SearchPlan::Scan, |(_, plan)| plan)
     }
+}
+
+/// Returns the number of comparisons in a graph search that take as long as a scan of `matches` nodes.
+pub(crate) fn count_steps_per_scan(matches: usize) -> usize {
+    matches / SCANNED_PER_STEP
 }
 
 /// Returns whether codes fail to tell neighbours apart. One scale can't fit vectors of very different size.
@@ -129,7 +153,10 @@ mod tests {
     #[test]
     fn few_matches_are_scanned_and_many_walked_to() {
         let model = CostModel { base: 800.0, per_ef: 25.0 };
-        let check = |matches, nodes, plan| assert_eq!(model.choose_plan(matches, nodes, 40), plan);
+        let check = |matches, nodes, plan| {
+            let size = SearchSize { matches, nodes, ef: 40, has_second_start: false };
+            assert_eq!(model.choose_plan(size), plan);
+        };
         check(0, 0, SearchPlan::Scan);
         check(300, 300, SearchPlan::Scan);
         check(200, 200_000, SearchPlan::Scan);
@@ -139,5 +166,8 @@ mod tests {
         check(5_000_000, 10_000_000, SearchPlan::PostFilter);
         check(300_000, 10_000_000, SearchPlan::TwoHop);
         check(10_000, 10_000_000, SearchPlan::Scan);
+        let wide =
+            SearchSize { matches: 300_000, nodes: 10_000_000, ef: 100, has_second_start: true };
+        assert_eq!(model.choose_plan(wide), SearchPlan::Scan);
     }
 }

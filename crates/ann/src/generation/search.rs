@@ -7,10 +7,10 @@ use roaring::RoaringBitmap;
 
 use crate::generation::FrozenIndex;
 use crate::generation::brute_force::SCAN_RESCORE_EXTRA_MIN;
-use crate::generation::planner::SearchPlan;
+use crate::generation::planner::{SearchPlan, SearchSize, count_steps_per_scan};
 use crate::graph::batch::{BatchScratch, BatchSearch};
 use crate::graph::beam;
-use crate::graph::beam::{BeamParams, FilterMode, SearchScratch};
+use crate::graph::beam::{BeamParams, FilterMode, SearchScratch, SecondStart};
 use crate::memory::bitmap::Bitmap;
 use crate::quantized::dispatch::{SimdKernel, dispatch_kernel};
 use crate::space::VectorSpace;
@@ -182,15 +182,12 @@ impl<P: Fn(u32) -> bool> FrozenSearch<'_, P> {
         }
         let matches_estimate = self.estimate_matches();
         let ef = self.params.ef.max(self.params.k);
-        let nodes = self.frozen.node_count();
-        let plan = self
-            .params
-            .plan
-            .unwrap_or_else(|| self.frozen.cost_model.choose_plan(matches_estimate, nodes, ef));
+        let plan = self.choose_plan(matches_estimate, ef);
         let budget = self.comparison_budget(plan, matches_estimate);
         let mut found =
             self.run_plan(ExecutionPlan { plan, ef, matches_estimate, budget }, scratch, accepts);
-        let short = found.best.len() < self.params.k
+        // A walk that has run out of its budget may not have reached the best matches yet.
+        let short = (found.best.len() < self.params.k || found.budget_exhausted)
             && plan != SearchPlan::Scan
             && self.params.plan.is_none();
         if short && found.compared < self.params.budget {
@@ -206,6 +203,18 @@ impl<P: Fn(u32) -> bool> FrozenSearch<'_, P> {
         found
     }
 
+    fn choose_plan(&self, matches: usize, ef: usize) -> SearchPlan {
+        self.params.plan.unwrap_or_else(|| {
+            let has_second_start = self.plan_second_start(ef).is_some();
+            let nodes = self.frozen.node_count();
+            self.frozen.cost_model.choose_plan(SearchSize { matches, nodes, ef, has_second_start })
+        })
+    }
+
+    fn plan_second_start(&self, ef: usize) -> Option<SecondStart> {
+        self.frozen.distance_profile.plan_second_start(self.params.k, ef, self.frozen.node_count())
+    }
+
     /// The greatest number of nodes that a plan may compare.
     fn comparison_budget(&self, plan: SearchPlan, matches: usize) -> usize {
         match (plan, self.match_hint, self.params.plan) {
@@ -213,7 +222,7 @@ impl<P: Fn(u32) -> bool> FrozenSearch<'_, P> {
             | (_, MatchHint::AllLive | MatchHint::NearlyAllLive, _)
             | (.., Some(_)) => self.params.budget,
             // A graph search that takes longer than a scan was a mistake.
-            _ => self.params.budget.min(matches + self.frozen.node_count() / 64 + GRAPH_BUDGET_MIN),
+            _ => self.params.budget.min(count_steps_per_scan(matches) + GRAPH_BUDGET_MIN),
         }
     }
 
@@ -229,9 +238,7 @@ impl<P: Fn(u32) -> bool> FrozenSearch<'_, P> {
         let mut all: Vec<Option<SearchOutput>> = queries.iter().map(|_| None).collect();
         let matches_estimate = self.estimate_matches();
         let ef = self.params.ef.max(self.params.k);
-        let plan = self.params.plan.unwrap_or_else(|| {
-            self.frozen.cost_model.choose_plan(matches_estimate, self.frozen.node_count(), ef)
-        });
+        let plan = self.choose_plan(matches_estimate, ef);
         if self.frozen.exact_only || plan != SearchPlan::PostFilter {
             return all;
         }
@@ -259,7 +266,7 @@ impl<P: Fn(u32) -> bool> FrozenSearch<'_, P> {
         let mut best: Vec<(f32, u32)> = Vec::new();
         let mut compared = 0;
         let mut buffer = Vec::new();
-        let whole = self.visit_candidates(|node| {
+        let whole = self.visit_candidates(self.match_hint, |node| {
             let score =
                 params.space.score_pair(params.query, frozen.node_vector(node, &mut buffer));
             let slots = frozen.row_map.slots_of_node(node).filter(|&slot| accepts(slot));
@@ -320,7 +327,7 @@ impl<P: Fn(u32) -> bool> FrozenSearch<'_, P> {
         accepts: SlotFilter<'_>,
     ) -> SearchOutput {
         let stats = match plan.plan {
-            SearchPlan::Scan => self.scan_matches(plan.budget, scratch),
+            SearchPlan::Scan => self.scan_matches(plan.matches_estimate, plan.budget, scratch),
             SearchPlan::PostFilter | SearchPlan::TwoHop => self.search_graph(plan, scratch),
         };
         self.rescore_output(self.params.query, plan.plan, stats, scratch, accepts)
@@ -354,7 +361,8 @@ impl<P: Fn(u32) -> bool> FrozenSearch<'_, P> {
         let filter_mode = if two_hop { FilterMode::TwoHop } else { FilterMode::PostFilter };
         let params =
             BeamParams { extra_entry_points: &entry_points, ..self.beam_params(plan, filter_mode) };
-        graph.search(&query, params, &self.passes, scratch)
+        let second_start = self.plan_second_start(plan.ef).filter(|_| !two_hop);
+        graph.search_adaptively(&query, params, second_start, &self.passes, scratch)
     }
 
     fn beam_params(&self, plan: ExecutionPlan, filter_mode: FilterMode) -> BeamParams<'static> {
@@ -371,7 +379,7 @@ impl<P: Fn(u32) -> bool> FrozenSearch<'_, P> {
         let step = (matches_estimate / MATCHING_ENTRY_POINTS).max(1);
         let mut some = Vec::with_capacity(MATCHING_ENTRY_POINTS);
         let mut count = 0_usize;
-        _ = self.visit_candidates(|node| {
+        _ = self.visit_candidates(self.match_hint, |node| {
             if !(self.passes)(node) {
                 return true;
             }

@@ -22,14 +22,17 @@ use crate::quantized::{
 const ENTRY_POINTS: usize = 256;
 /// The positions of the entry points in `entry_codes`: 0, 1, 2 and so on.
 static ENTRY_INDICES: [u32; ENTRY_POINTS] = count_up();
+/// The number of extra entry points that are compared while the codes of the next ones arrive.
+const ENTRY_BLOCK: usize = 64;
+/// Up to this length, a sorted list of candidates is faster than heaps.
+const SORTED_MIN: usize = 160;
+/// The sorted candidates beyond those that are scored exactly. They stand in for deleted rows.
+const SORTED_SPARE: usize = 32;
 /// The number of entry points from which the search starts.
 const BEST_ENTRY_POINTS: usize = 8;
 /// The number of candidates expanded in one round. They share the round's cache misses and branch mispredictions. With
 /// more than two, too many nodes are expanded needlessly.
 const EXPANSION_BATCH: usize = 2;
-/// The number of steps between two updates of the threshold while some candidates fail the filter. An update is slow
-/// then, because it has to search for the `k`-th candidate that passes.
-const THRESHOLD_UPDATE_INTERVAL: usize = 4;
 
 const fn count_up() -> [u32; ENTRY_POINTS] {
     let mut numbers = [0; ENTRY_POINTS];
@@ -149,6 +152,19 @@ pub(crate) struct BeamParams<'a> {
     pub(crate) extra_entry_points: &'a [u32],
 }
 
+/// The rule for a second start. The best nodes for a query between several clusters lie in clusters that no link joins, so
+/// a beam stays in the first one that it finds. Such a query shows itself by results that are unusually far away. The
+/// search then compares a sample of all nodes, and goes on from the good ones.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct SecondStart {
+    /// The number of results wanted.
+    pub(crate) k: usize,
+    /// The greatest gap of the `k`-th result with which the search ends at once.
+    pub(crate) gap_max: f32,
+    /// The distance between two nodes of the sample.
+    pub(crate) step: usize,
+}
+
 /// The rule that ends a search early. The *gap* of a candidate is how far its score is from the best possible one.
 /// The search stops at candidates whose gap exceeds `gap_ratio` times that of the `k`-th.
 #[derive(Debug, Clone, Copy)]
@@ -176,6 +192,7 @@ struct SimdBeamSearch<'a, P: Fn(u32) -> bool> {
     graph: &'a QuantizedGraph,
     query: &'a QuantizedQuery,
     params: BeamParams<'a>,
+    second_start: Option<SecondStart>,
     passes: &'a P,
     scratch: &'a mut SearchScratch,
 }
@@ -185,7 +202,13 @@ impl<P: Fn(u32) -> bool> dispatch::SimdKernel for SimdBeamSearch<'_, P> {
 
     #[inline(always)]
     fn run(self) -> SearchStats {
-        self.graph.search_inner(self.query, self.params, self.passes, self.scratch)
+        self.graph.search_inner(
+            self.query,
+            self.params,
+            self.second_start,
+            self.passes,
+            self.scratch,
+        )
     }
 }
 
@@ -244,7 +267,26 @@ impl QuantizedGraph {
         passes: &impl Fn(u32) -> bool,
         scratch: &mut SearchScratch,
     ) -> SearchStats {
-        dispatch_kernel(SimdBeamSearch { graph: self, query, params, passes, scratch })
+        self.search_adaptively(query, params, None, passes, scratch)
+    }
+
+    /// Does the same, with a second start for a query that needs it.
+    pub(crate) fn search_adaptively(
+        &self,
+        query: &QuantizedQuery,
+        params: BeamParams<'_>,
+        second_start: Option<SecondStart>,
+        passes: &impl Fn(u32) -> bool,
+        scratch: &mut SearchScratch,
+    ) -> SearchStats {
+        dispatch_kernel(SimdBeamSearch {
+            graph: self,
+            query,
+            params,
+            second_start,
+            passes,
+            scratch,
+        })
     }
 
     #[inline(always)]
@@ -252,6 +294,7 @@ impl QuantizedGraph {
         &self,
         query: &QuantizedQuery,
         params: BeamParams<'_>,
+        mut second_start: Option<SecondStart>,
         passes: &impl Fn(u32) -> bool,
         scratch: &mut SearchScratch,
     ) -> SearchStats {
@@ -263,7 +306,21 @@ impl QuantizedGraph {
         loop {
             let next = match self.expand_best(params, passes, scratch, &mut stats) {
                 Some(listed) => listed,
-                None if current.is_empty() => return stats,
+                None if current.is_empty() => {
+                    let Some(start) = second_start.take().filter(|start| {
+                        let kth_score = scratch.candidates.score_at_rank(start.k);
+                        !stats.budget_exhausted
+                            && kth_score
+                                .is_some_and(|score| query.gap(score) as f32 > start.gap_max)
+                    }) else {
+                        return stats;
+                    };
+                    let node_count = u32::try_from(self.adjacency.node_count()).unwrap_or(u32::MAX);
+                    let sample: Vec<u32> = (0..node_count).step_by(start.step).collect();
+                    self.add_entry_points(query, &sample, passes, scratch);
+                    stats.compared += sample.len();
+                    continue;
+                }
                 None => current.end..current.end,
             };
 
@@ -286,8 +343,6 @@ impl QuantizedGraph {
         next_nodes: &[u32],
     ) {
         if let Some(stop) = params.early_stop
-            && (candidates.has_only_passing()
-                || candidates.cursor().is_multiple_of(THRESHOLD_UPDATE_INTERVAL))
             && let Some(score_min) = stop.score_min(query, candidates)
         {
             candidates.raise_score_min(score_min);
@@ -312,10 +367,11 @@ impl QuantizedGraph {
         scratch: &mut SearchScratch,
     ) -> SearchStats {
         let SearchScratch { candidates, scored_ids, visited_nodes, two_hop_nodes } = scratch;
-        candidates.reset(params.ef);
+        let read_count = params.early_stop.map_or(params.ef, |stop| stop.candidates_min);
+        candidates.reset_partly_sorted(params.ef, (read_count + SORTED_SPARE).max(SORTED_MIN));
         visited_nodes.reset(self.adjacency.node_count());
         two_hop_nodes.clear();
-        visited_nodes.reserve(self.entry_points.len() + params.extra_entry_points.len());
+        visited_nodes.reserve(self.entry_points.len());
 
         let entry_count = self.entry_points.len();
         let positions = &ENTRY_INDICES[..entry_count];
@@ -329,16 +385,32 @@ impl QuantizedGraph {
             }
         }
 
-        score_above(&self.codes, query, params.extra_entry_points, i32::MIN, scored_ids, &[]);
-        for (score, node) in scored_ids.iter() {
-            if visited_nodes.insert(node) {
-                candidates.push(score, node, passes(node));
-            }
-        }
-
+        self.add_entry_points(query, params.extra_entry_points, passes, scratch);
         SearchStats {
             compared: entry_count + params.extra_entry_points.len(),
             ..SearchStats::default()
+        }
+    }
+
+    /// Compares nodes that no link has led to, and puts the good ones into the candidate list.
+    #[inline(always)]
+    fn add_entry_points(
+        &self,
+        query: &QuantizedQuery,
+        nodes: &[u32],
+        passes: &impl Fn(u32) -> bool,
+        scratch: &mut SearchScratch,
+    ) {
+        let SearchScratch { candidates, scored_ids, visited_nodes, .. } = scratch;
+        let mut blocks = nodes.chunks(ENTRY_BLOCK).peekable();
+        while let Some(block) = blocks.next() {
+            let next = blocks.peek().copied().unwrap_or_default();
+            score_above(&self.codes, query, block, candidates.threshold(), scored_ids, next);
+            for (score, node) in scored_ids.iter() {
+                if visited_nodes.insert(node) {
+                    candidates.push(score, node, passes(node));
+                }
+            }
         }
     }
 

@@ -8,7 +8,9 @@
 //! The ratio follows from the requested number of candidates. It is the ratio between the distances of the `ef`-th
 //! and the `k`-th neighbour. It is measured on the graph's own vectors.
 
-use crate::graph::beam::{BeamParams, EarlyStop, FilterMode, QuantizedGraph, SearchScratch};
+use crate::graph::beam::{
+    BeamParams, EarlyStop, FilterMode, QuantizedGraph, SearchScratch, SecondStart,
+};
 use crate::memory::matrix::MatrixView;
 
 /// Ranks at which distances are measured: the powers of two up to 512.
@@ -19,6 +21,13 @@ const NEIGHBORS_MEASURED: usize = 1 << (RANKS - 1);
 const DENSE_EF_FACTOR: usize = 4;
 /// Vectors whose neighbours are measured.
 const VECTORS_SAMPLED: usize = 64;
+/// A result is unusually far away if its gap exceeds the usual one by this factor.
+const FAR_GAP_RATIO: f32 = 1.3;
+/// A second start compares one node in this many, and at most this many for each candidate beyond a narrow beam's.
+const SAMPLE_STEP: usize = 64;
+const NARROW_EF: usize = 64;
+/// A smaller sample adds little to the usual entry points.
+const SAMPLE_NODES_MIN: usize = 1024;
 
 /// The mean logarithm of the gap at the ranks 1, 2, 4 and so on. The gap of a neighbour is how far its score is from
 /// the best possible one. For cosine and L2, it is half of a squared distance.
@@ -93,6 +102,22 @@ impl DistanceProfile {
         let rank = |among: usize| among as f32 / share.clamp(f32::MIN_POSITIVE, 1.0);
         let gap_ratio = self.gap_ratio(rank(k), rank(ef));
         (ef.saturating_mul(DENSE_EF_FACTOR), Some(EarlyStop { k, candidates_min, gap_ratio }))
+    }
+
+    /// Returns the rule for a second start of a search among `node_count` nodes, if the search is wide enough to afford one.
+    pub(crate) fn plan_second_start(
+        &self,
+        k: usize,
+        ef: usize,
+        node_count: usize,
+    ) -> Option<SecondStart> {
+        let sampled = (node_count / SAMPLE_STEP)
+            .min(ef.saturating_sub(NARROW_EF).saturating_mul(SAMPLE_STEP));
+        (sampled >= SAMPLE_NODES_MIN).then(|| SecondStart {
+            k,
+            gap_max: self.log_gap_at(k as f32).exp() * FAR_GAP_RATIO,
+            step: node_count / sampled,
+        })
     }
 
     /// The gap at rank `to`, divided by the gap at rank `from`. It is at least 1.

@@ -26,6 +26,8 @@ pub enum Filter<'a> {
     /// The rows that a function accepts. A search calls it for the rows that it meets, in any order, as often as the
     /// budget allows. The function must not call back into a search that waits for it.
     Where(&'a (dyn Fn(RowId) -> bool + 'a)),
+    /// The rows of a set that a function also accepts. The plan goes by the set, so the function should accept most of them.
+    RowsWhere(&'a Bitmap, &'a (dyn Fn(RowId) -> bool + 'a)),
     /// The rows for which a predicate on their columns holds. Keywords are looked up as sets. A range of numbers that
     /// many rows match is checked row by row.
     Matching(&'a Predicate),
@@ -39,6 +41,7 @@ impl Filter<'_> {
             Self::Rows(set) => set.contains(row),
             Self::Prepared(prepared) => prepared.rows.contains(row),
             Self::Where(accepts) => accepts(row),
+            Self::RowsWhere(set, accepts) => set.contains(row) && accepts(row),
             Self::Matching(predicate) => evaluate::accepts_attributes(predicate, attributes),
         }
     }
@@ -58,14 +61,7 @@ pub struct PreparedFilter {
 
 impl PreparedFilter {
     pub(crate) fn new(rows: Bitmap, generation: &Arc<IndexGeneration>) -> Self {
-        let row_map = &generation.frozen.row_map;
-        let mut nodes = vec![0_u64; generation.frozen.node_count().div_ceil(64)];
-        for slot in rows.iter().filter_map(|row| row_map.slot_of_row(row)) {
-            let node = row_map.node_of_slot(slot);
-            if let Some(w) = nodes.get_mut((node >> 6) as usize) {
-                *w |= 1 << (node & 63);
-            }
-        }
+        let nodes = generation.frozen.rows_to_nodes(&rows);
         let count = nodes.iter().map(|w| w.count_ones() as usize).sum();
         let few = count * LISTED_SHARE <= generation.frozen.node_count();
         let list = few.then(|| iter_ones(&nodes).collect());
@@ -124,6 +120,7 @@ impl std::fmt::Debug for Filter<'_> {
             Self::Rows(set) => write!(f, "Rows({} rows)", set.len()),
             Self::Prepared(prepared) => write!(f, "Prepared({} nodes)", prepared.count),
             Self::Where(_) => f.write_str("Where(..)"),
+            Self::RowsWhere(set, _) => write!(f, "RowsWhere({} rows, ..)", set.len()),
             Self::Matching(predicate) => write!(f, "Matching({predicate:?})"),
         }
     }

@@ -135,7 +135,7 @@ impl IndexSnapshot {
             Filter::All => frozen.search_batch(params, queries, self.all_rows_hint(), &|slot| {
                 generation.is_live_at(slot, self.sequence)
             }),
-            Filter::Rows(rows) => {
+            Filter::Rows(rows) | Filter::RowsWhere(rows, _) => {
                 frozen.search_batch(params, queries, MatchHint::Rows(rows), &accepts)
             }
             Filter::Prepared(set) => match set.matching_nodes(&self.generation) {

@@ -15,7 +15,19 @@ impl Bitmap {
         Self::default()
     }
 
+    /// Returns the set of these bits. The lowest bit of the first word stands for row 0.
+    #[must_use]
+    pub fn from_words(words: Vec<u64>) -> Self {
+        Self { words }
+    }
+
+    /// Adds or removes a row.
+    pub fn set(&mut self, row: RowId, is_member: bool) {
+        if is_member { self.insert(row) } else { self.remove(row) }
+    }
+
     /// Adds a row.
+    #[inline]
     #[expect(clippy::indexing_slicing, reason = "the bitmap has just grown to the row")]
     pub fn insert(&mut self, row: RowId) {
         let (word, bit) = bit_position(row);
@@ -81,12 +93,16 @@ impl Bitmap {
     }
 }
 
+impl Extend<RowId> for Bitmap {
+    fn extend<I: IntoIterator<Item = RowId>>(&mut self, rows: I) {
+        rows.into_iter().for_each(|row| self.insert(row));
+    }
+}
+
 impl FromIterator<RowId> for Bitmap {
     fn from_iter<I: IntoIterator<Item = RowId>>(rows: I) -> Self {
         let mut set = Self::new();
-        for row in rows {
-            set.insert(row);
-        }
+        set.extend(rows);
         set
     }
 }
