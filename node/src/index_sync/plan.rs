@@ -14,6 +14,8 @@ const WAIT_BASE: Duration = Duration::from_secs(30);
 const WAIT_PER_ROW: Duration = Duration::from_millis(4);
 /// With this many unmerged rows, a node waits no longer.
 const WAITING_ROWS_MAX: usize = 1 << 17;
+/// With this many unmerged rows, a merge begins even during an upload. Each search scans them, in about a millisecond.
+const UPLOADED_ROWS_MAX: usize = 1 << 18;
 
 /// The outcome of an attempt to import a generation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,6 +39,8 @@ pub(super) struct PublishedGeneration {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct IndexStatus {
     pub(super) is_merge_due: bool,
+    /// Many vectors have come in the last seconds, so more will probably follow.
+    pub(super) is_uploading: bool,
     /// The number of rows that a merge would bring up to date.
     pub(super) unmerged_changes: usize,
     /// The number of live rows.
@@ -68,7 +72,11 @@ pub(super) enum SyncAction {
 
 /// Returns the next action for a status.
 pub(super) fn next_action(status: &IndexStatus) -> SyncAction {
-    if !status.is_merge_due {
+    // Each merge lays out the whole index again, so during an upload the index must first grow by half.
+    let is_early = status.is_uploading
+        && status.unmerged_rows * 3 < status.live_rows
+        && status.unmerged_rows < UPLOADED_ROWS_MAX;
+    if !status.is_merge_due || is_early {
         return SyncAction::Idle;
     }
     if status.unmerged_changes.saturating_mul(LIVE_ROWS_PER_CHANGE_MAX) < status.live_rows {
@@ -106,6 +114,7 @@ mod tests {
     /// A follower that has just loaded ten thousand items.
     const SEEN: IndexStatus = IndexStatus {
         is_merge_due: true,
+        is_uploading: false,
         unmerged_changes: 10_000,
         live_rows: 10_000,
         unmerged_rows: 0,
@@ -171,6 +180,16 @@ mod tests {
             IndexStatus { published: named(10, Some(AttemptOutcome::Failed)), ..SEEN },
             SyncAction::Wait,
         );
+    }
+
+    #[test]
+    fn during_an_upload_the_index_first_grows_by_half() {
+        let uploading =
+            IndexStatus { is_uploading: true, is_leader: true, unmerged_rows: 10_000, ..SEEN };
+        check(IndexStatus { live_rows: 30_001, ..uploading }, SyncAction::Idle);
+        check(IndexStatus { live_rows: 30_000, ..uploading }, SyncAction::BuildAndPublish);
+        let ended = IndexStatus { is_uploading: false, live_rows: 30_001, ..uploading };
+        check(ended, SyncAction::BuildAndPublish);
     }
 
     #[test]

@@ -26,6 +26,9 @@ use super::{GenerationEvent, IndexSync};
 
 /// The time between two checks of the index.
 const SYNC_INTERVAL: Duration = Duration::from_millis(500);
+/// With this many new rows between two checks, an upload is under way. It has ended after this pause.
+const UPLOAD_ROWS_MIN: usize = 250;
+const UPLOAD_PAUSE_MAX: Duration = Duration::from_secs(2);
 /// The time for which an unreachable generation is requested again. After a start, peers come up one by one.
 const FETCH_RETRY_MAX: Duration = Duration::from_secs(10);
 /// The timeout for publishing a generation.
@@ -58,6 +61,10 @@ struct SyncState {
     latest: Option<(Vec<u8>, Option<AttemptOutcome>)>,
     /// The time since which another node's generation is awaited.
     waiting_since: Option<Instant>,
+    /// The number of unmerged rows at the last check.
+    unmerged_rows: usize,
+    /// The last check that found many new rows.
+    uploaded_at: Option<Instant>,
 }
 
 impl SyncState {
@@ -77,11 +84,8 @@ impl SyncState {
         };
         // The node that published this generation will probably publish the next one too. So the wait starts
         // again.
-        *self = Self {
-            index: Arc::downgrade(index),
-            latest: Some((published.sha256.clone(), None)),
-            waiting_since: None,
-        };
+        self.latest = Some((published.sha256.clone(), None));
+        self.waiting_since = None;
         true
     }
 
@@ -94,14 +98,21 @@ impl SyncState {
 
     fn status(&mut self, index: &LiveIndex, is_leader: bool, rows: Option<u64>) -> IndexStatus {
         let is_merge_due = index.needs_merge();
+        let unmerged_rows = index.unmerged_len();
+        let before = std::mem::replace(&mut self.unmerged_rows, unmerged_rows);
+        // After a merge, the rows that remain are those that came meanwhile.
+        if unmerged_rows.checked_sub(before).unwrap_or(unmerged_rows) >= UPLOAD_ROWS_MIN {
+            self.uploaded_at = Some(Instant::now());
+        }
         self.waiting_since = is_merge_due.then(|| self.waiting_since.unwrap_or_else(Instant::now));
         let outcome = self.latest.as_ref().and_then(|(_, outcome)| *outcome);
         let rows = rows.map(|rows| usize::try_from(rows).unwrap_or(usize::MAX));
         IndexStatus {
             is_merge_due,
+            is_uploading: self.uploaded_at.is_some_and(|at| at.elapsed() < UPLOAD_PAUSE_MAX),
             unmerged_changes: index.unmerged_changes(),
             live_rows: index.len(),
-            unmerged_rows: index.unmerged_len(),
+            unmerged_rows,
             is_leader,
             published: rows.map(|rows| PublishedGeneration { rows, outcome }),
             waited: self.waiting_since.map_or(Duration::ZERO, |since| since.elapsed()),

@@ -1,4 +1,4 @@
-//! The items of the catalog: uploads, changes, reads and deletions.
+//! The items of the catalog: changes, reads and deletions.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use bailiwick_core::limits::{BATCH_ITEMS_MAX, BATCH_PATCHES_MAX};
 use bailiwick_ledger::{DomainSigner, LedgerRefusal};
 use bailiwick_node_cluster::replication::{CommittedCommand, GroupError, RaftGroup};
 use bailiwick_node_ranking::catalog;
-use bailiwick_node_ranking::catalog::{ItemCatalog, NO_SUCH_ITEM, read};
+use bailiwick_node_ranking::catalog::{ItemCatalog, NO_SUCH_ITEM, NewAttributeNames, read};
 use bailiwick_proto::failure::{Failure, FailureCode};
 use bailiwick_proto::request_check::CheckedRequest as _;
 use bailiwick_proto::store::catalog_command::Change;
@@ -30,11 +30,6 @@ use super::{RevisionTracker, ServiceContext};
 use crate::service::grpc_service::grpc_service;
 use crate::service::latest_read::LatestRead;
 
-const LOST_LIMIT: &str =
-    "the item lost an age limit, a bar, an end or a sensitive mark that it had";
-const LOST_VECTOR: &str = "the item lost its vector; list items with `include=vector` to put them back whole, or use PATCH";
-const LOST_FORMER_IDS: &str =
-    "the item lost former ids, and with them their history; send them again, or use PATCH";
 /// The longest vector that a replica applies before log version 15.
 const FORMER_VECTOR_VALUES_MAX: usize = 2048;
 
@@ -162,6 +157,7 @@ grpc_service!(
             let grant = CatalogGrant::from_caller(&caller, TokenScope::CatalogWrite)?;
             let patch = validate::validate_patch(request.clone())?;
             self.check_barred_places(&patch.values)?;
+            NewAttributeNames::new(&self.catalog).add_item(&patch.values)?;
             let group = self.catalog_group()?;
             let change = match group.require_log_version(LogVersion::ATTRIBUTES) {
                 Err(_) if patch.is_availability_only() => {
@@ -282,74 +278,8 @@ impl CatalogService {
         .map(drop)
     }
 
-    /// Checks items, converts each to its row, and stores the valid ones. Errors name the item by its place, from 1.
-    ///
-    /// # Errors
-    /// A failure if no item could be stored.
-    pub async fn put_items(
-        &self,
-        items: Vec<v1::Item>,
-        grant: &CatalogGrant,
-    ) -> Result<v1::PutItemsResponse, Failure> {
-        let mut upload = CheckedUpload::default();
-        let rows = upload.check_lines(items, |item| {
-            let record = validate::validate_item(item)?;
-            self.check_barred_places(&record)?;
-            Ok((record.list_warnings().collect(), catalog::item_to_stored(record)))
-        });
-        if let Some(version) = rows.iter().map(log_version_needed).max() {
-            self.catalog_group()?.require_log_version(version)?;
-        }
-        self.store_upload(upload, Change::PutItems(PutItems { items: rows }), grant).await
-    }
-
-    async fn patch_items(
-        &self,
-        patches: Vec<v1::PatchItemRequest>,
-        grant: &CatalogGrant,
-    ) -> Result<v1::PutItemsResponse, Failure> {
-        self.catalog_group()?.require_log_version(LogVersion::ATTRIBUTES)?;
-        let mut upload = CheckedUpload::default();
-        let patches = upload.check_lines(patches, |patch| {
-            let patch = validate::validate_patch(patch)?;
-            self.check_barred_places(&patch.values)?;
-            Ok((patch.values.list_warnings().collect(), catalog::patch_to_command(patch)))
-        });
-        self.store_upload(upload, Change::PatchItems(PatchItems { patches }), grant).await
-    }
-
-    async fn store_upload(
-        &self,
-        upload: CheckedUpload,
-        change: Change,
-        grant: &CatalogGrant,
-    ) -> Result<v1::PutItemsResponse, Failure> {
-        let CheckedUpload { mut answer, lines } = upload;
-        if lines.is_empty() {
-            return Ok(answer);
-        }
-        let (committed, outcome) = self.change_catalog(change, grant).await?;
-        let at_line = |position: u32, error| v1::LineError {
-            line: lines.get(position as usize).copied().unwrap_or_default(),
-            error,
-        };
-        answer.upserted = outcome.changed;
-        answer
-            .errors
-            .extend(outcome.refusals.into_iter().map(|own| at_line(own.position, own.error)));
-        for (positions, warning) in [
-            (outcome.lost_limits, LOST_LIMIT),
-            (outcome.lost_vectors, LOST_VECTOR),
-            (outcome.lost_former_ids, LOST_FORMER_IDS),
-        ] {
-            answer.warnings.extend(positions.into_iter().map(|at| at_line(at, warning.into())));
-        }
-        answer.revision = self.revisions.mint(&GroupId::Catalog(0), committed.log_index);
-        Ok(answer)
-    }
-
     /// Refuses an item that is barred in an unknown place. The bar would have no effect.
-    fn check_barred_places(&self, item: &ItemRecord) -> Result<(), Failure> {
+    pub(super) fn check_barred_places(&self, item: &ItemRecord) -> Result<(), Failure> {
         let has_pack = |place| !self.context.resolve_policy(place, place).jurisdiction_unknown;
         match item.barred_in.iter().find(|place| !place.has_country_code() && !has_pack(place)) {
             None => Ok(()),
@@ -383,39 +313,6 @@ impl CatalogService {
     }
 }
 
-/// The answer to an upload so far, and the number of each line that passed the checks.
-#[derive(Default)]
-struct CheckedUpload {
-    answer: v1::PutItemsResponse,
-    lines: Vec<u32>,
-}
-
-impl CheckedUpload {
-    /// Returns the good lines as `check` converts them. It also returns the warnings of a line.
-    fn check_lines<L, R>(
-        &mut self,
-        lines: Vec<L>,
-        check: impl Fn(L) -> Result<(Vec<String>, R), Failure>,
-    ) -> Vec<R> {
-        let mut rows = Vec::with_capacity(lines.len());
-        for (line, checked) in (1..).zip(lines.into_iter().map(check)) {
-            match checked {
-                Ok((warnings, row)) => {
-                    self.answer
-                        .warnings
-                        .extend(warnings.into_iter().map(|error| v1::LineError { line, error }));
-                    self.lines.push(line);
-                    rows.push(row);
-                }
-                Err(failure) => {
-                    self.answer.errors.push(v1::LineError { line, error: failure.message })
-                }
-            }
-        }
-        rows
-    }
-}
-
 fn explain_failed_write(group: &RaftGroup, error: GroupError) -> Failure {
     let mut failure = Failure::from(error);
     if failure.kind == ErrorKind::Uncertain
@@ -439,19 +336,6 @@ fn count_vector_values(change: &Change) -> usize {
     match change {
         Change::ResizeVectors(dimensions) => *dimensions as usize,
         _ => list_changed_rows(change).iter().map(|row| row.vector.len()).max().unwrap_or(0),
-    }
-}
-
-fn log_version_needed(row: &StoredItem) -> LogVersion {
-    match row.sensitive.is_empty() {
-        _ if !(row.skus.is_empty()
-            && row.typed_attributes.is_empty()
-            && row.description.is_empty()) =>
-        {
-            LogVersion::ATTRIBUTES
-        }
-        false => LogVersion::NEW_VECTOR_LENGTHS,
-        true => LogVersion::FIRST,
     }
 }
 

@@ -12,6 +12,7 @@ mod events;
 mod export;
 mod grpc;
 pub(crate) mod grpc_service;
+mod item_upload;
 mod items;
 mod key_management;
 mod latest_read;

@@ -94,6 +94,8 @@ impl NodeCore {
         tasks.spawn_cancellable("tallies", Arc::clone(&services.events).maintain_counts());
         let traffic_allocation = Arc::clone(&services.events).maintain_steering(config.ranking);
         tasks.spawn_cancellable("steering", traffic_allocation);
+        tasks
+            .spawn_cancellable("popular", Arc::clone(&services.recommendations).refresh_rankings());
         let learning = || Arc::clone(&parts.learning);
         tasks.spawn_cancellable("model", maintain_served_model(learning()));
         tasks.spawn_cancellable("lists", maintain_lists(learning()));

@@ -4,61 +4,20 @@
 //! the items' index and every list, and a new price rebuilds nothing.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
-use std::sync::Arc;
 
-use bailiwick_core::ids::UnixMillis;
+use bailiwick_ann::Bitmap;
 use bailiwick_core::ranking::{
-    AttributeCondition, AttributeFilter, AttributeRef, CandidateFilter, ItemIndex, ItemLookup,
+    AttributeCondition, AttributeFilter, AttributeRef, CandidateFilter as _, ItemIndex, ItemLookup,
     ItemMetadata,
 };
 use parking_lot::Mutex;
-use roaring::{MultiOps as _, RoaringBitmap};
+use roaring::RoaringBitmap;
 
+use super::PassingItems;
 use super::number_column::NumberColumn;
 
-/// The most filters whose bitmaps are kept. Each change of an item checks it against all of them.
+/// The most filters whose bitmaps are kept.
 const KEPT_FILTERS_MAX: usize = 64;
-
-/// The available items that pass a filter.
-#[derive(Clone)]
-pub struct PassingItems(pub Arc<RoaringBitmap>);
-
-impl PassingItems {
-    /// Returns the number of items.
-    pub fn count(&self) -> usize {
-        self.0.len() as usize
-    }
-
-    /// Returns whether an item passes.
-    pub fn contains(&self, index: ItemIndex) -> bool {
-        self.0.contains(index)
-    }
-
-    /// Returns the items' indices, ascending.
-    pub fn iter(&self) -> impl Iterator<Item = ItemIndex> {
-        self.0.iter()
-    }
-}
-
-impl FromIterator<ItemIndex> for PassingItems {
-    fn from_iter<I: IntoIterator<Item = ItemIndex>>(indices: I) -> Self {
-        Self(Arc::new(indices.into_iter().collect()))
-    }
-}
-
-impl CandidateFilter for PassingItems {
-    fn name(&self) -> &'static str {
-        "wanted"
-    }
-
-    fn is_allowed(&self, index: ItemIndex, _: &ItemMetadata) -> bool {
-        self.contains(index)
-    }
-
-    fn is_open_item_allowed(&self, index: ItemIndex, _: UnixMillis) -> Option<bool> {
-        Some(self.contains(index))
-    }
-}
 
 /// The numbers of items behind one attribute.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -102,31 +61,31 @@ impl Column {
         }
     }
 
-    fn find_any(&self, condition: &AttributeCondition, texts: &[String]) -> RoaringBitmap {
-        if !condition.is_exact() {
-            let is_wanted = |own: &str| texts.iter().any(|text| condition.is_match(own, text));
-            return self
+    fn find_any(&self, condition: &AttributeCondition, texts: &[String]) -> Bitmap {
+        let sets: Vec<_> = if condition.is_exact() {
+            texts.iter().filter_map(|text| self.items_by_text.get(text.as_str())).collect()
+        } else {
+            let matching = self
                 .items_by_text
                 .iter()
-                .filter(|(own, _)| is_wanted(own))
-                .map(|(_, indices)| indices)
-                .union();
-        }
-        texts.iter().filter_map(|text| self.items_by_text.get(text.as_str())).union()
+                .filter(|(own, _)| texts.iter().any(|text| condition.is_match(own, text)));
+            matching.map(|(_, indices)| indices).collect()
+        };
+        sets.into_iter().flatten().collect()
     }
 
-    fn retain_passing(&self, condition: &AttributeCondition, indices: &mut RoaringBitmap) {
+    fn retain_passing(&self, condition: &AttributeCondition, indices: &mut Bitmap) {
         if !condition.any.is_empty() {
-            *indices &= self.find_any(condition, &condition.any);
+            indices.intersect(&self.find_any(condition, &condition.any));
         }
         for text in condition.all.chunks(1) {
-            *indices &= self.find_any(condition, text);
+            indices.intersect(&self.find_any(condition, text));
         }
-        *indices -= self.find_any(condition, &condition.not);
+        indices.subtract(&self.find_any(condition, &condition.not));
         if let Some(range) = condition.range
             && !indices.is_empty()
         {
-            *indices &= self.numbers.find_range(range);
+            indices.intersect(&self.numbers.find_range(range));
         }
     }
 }
@@ -135,9 +94,10 @@ impl Column {
 #[derive(Default)]
 pub(super) struct ItemColumns {
     columns: BTreeMap<String, Column>,
-    available: RoaringBitmap,
+    available: Bitmap,
+    available_count: usize,
     /// The items whose SKUs differ. Their columns have all values, or the lowest number.
-    varying: RoaringBitmap,
+    varying: Bitmap,
     kept_filters: Mutex<VecDeque<(AttributeFilter, PassingItems)>>,
 }
 
@@ -160,16 +120,25 @@ impl ItemColumns {
             self.columns.entry(name.to_owned()).or_default().add_value(index, value);
         }
         let available = new.filter(|item| item.available);
-        set_member(&mut self.available, index, available.is_some());
-        set_member(
-            &mut self.varying,
-            index,
-            available.is_some_and(|item| !item.sku_attributes.is_empty()),
-        );
+        self.available_count += usize::from(available.is_some());
+        self.available_count -= usize::from(self.available.contains(index));
+        self.available.set(index, available.is_some());
+        self.varying.set(index, available.is_some_and(|item| !item.sku_attributes.is_empty()));
+
+        let changed = old.zip(new).and_then(|(old, new)| list_changed_names(old, new));
         for (filter, passing) in self.kept_filters.get_mut() {
-            let passes = available.is_some_and(|item| filter.is_allowed(index, item));
-            set_member(Arc::make_mut(&mut passing.0), index, passes);
+            let is_affected = changed.as_ref().is_none_or(|names| {
+                filter.conditions.iter().any(|condition| names.contains(&condition.name.as_str()))
+            });
+            if is_affected {
+                passing
+                    .set_item(index, available.is_some_and(|item| filter.is_allowed(index, item)));
+            }
         }
+    }
+
+    pub(super) fn count_available(&self) -> usize {
+        self.available_count
     }
 
     pub(super) fn find_passing(
@@ -186,12 +155,12 @@ impl ItemColumns {
         if of_sku.clone().count() > 1 || of_sku.any(has_minimum) {
             let doubtful =
                 self.narrow_items(self.varying.clone(), filter.conditions.iter().map(drop_minimum));
-            indices -= &self.varying;
+            indices.subtract(&self.varying);
             indices.extend(doubtful.iter().filter(|index| {
                 items.metadata(*index).is_some_and(|item| filter.is_allowed(*index, item))
             }));
         }
-        let passing = PassingItems(Arc::new(indices));
+        let passing = PassingItems::from(indices);
         let mut kept = self.kept_filters.lock();
         kept.push_front((filter, passing.clone()));
         kept.truncate(KEPT_FILTERS_MAX);
@@ -209,9 +178,9 @@ impl ItemColumns {
 
     fn narrow_items(
         &self,
-        mut indices: RoaringBitmap,
+        mut indices: Bitmap,
         conditions: impl Iterator<Item = AttributeCondition>,
-    ) -> RoaringBitmap {
+    ) -> Bitmap {
         let none = Column::default();
         for condition in conditions {
             self.columns
@@ -229,6 +198,10 @@ impl ItemColumns {
     /// Returns the number of different texts that items have in an attribute.
     pub(super) fn count_texts(&self, name: &str) -> usize {
         self.columns.get(name).map_or(0, |column| column.items_by_text.len())
+    }
+
+    pub(super) fn count_names(&self) -> usize {
+        self.columns.len()
     }
 
     pub(super) fn list_names(&self) -> impl Iterator<Item = &str> {
@@ -256,10 +229,12 @@ fn list_differences<'a>(
     })
 }
 
-fn set_member(indices: &mut RoaringBitmap, index: ItemIndex, is_member: bool) {
-    if is_member {
-        indices.insert(index)
-    } else {
-        indices.remove(index)
-    };
+/// Returns the names whose values differ, or `None` if the change can affect a filter on any name.
+fn list_changed_names<'a>(old: &'a ItemMetadata, new: &'a ItemMetadata) -> Option<Vec<&'a str>> {
+    if old.available != new.available || old.sku_attributes != new.sku_attributes {
+        return None;
+    }
+    let differences =
+        list_differences(Some(old), Some(new)).chain(list_differences(Some(new), Some(old)));
+    Some(differences.map(|(name, _)| name).collect())
 }

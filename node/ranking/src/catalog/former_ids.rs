@@ -29,6 +29,11 @@ impl FormerIds {
         }
     }
 
+    /// Returns whether [`Self::resolve_chains`] is due.
+    pub(super) fn is_outdated(&self) -> bool {
+        self.is_outdated
+    }
+
     /// Finds the present id of each former one. Returns whether an item's former ids have changed.
     pub(super) fn resolve_chains(&mut self) -> bool {
         if !std::mem::take(&mut self.is_outdated) {

@@ -59,7 +59,7 @@ pub(super) struct CatalogState {
     pub(super) published_generation: Option<Arc<GenerationManifest>>,
     pub(super) vector_sum: VectorSum,
     pub(super) vector_share: VectorShare,
-    /// Rises with each item or vector that is stored or removed.
+    /// Rises with each item or vector that is stored or removed, unless only the item's offer changes.
     pub(super) change_count: usize,
     pub(super) texts: TextIndex,
     pub(super) model: Option<CatalogBinding<ServedModel>>,
@@ -67,6 +67,8 @@ pub(super) struct CatalogState {
     pub(super) applied_index: u64,
     /// Rises with each change of items, model or lists.
     pub(super) revision: u64,
+    /// Rises in the same way, except with changes of only an item's offer: its stock, its price or a like attribute.
+    pub(super) content_revision: u64,
     pub(super) item_count: usize,
 }
 
@@ -94,7 +96,12 @@ impl CatalogState {
     }
 
     pub(super) fn apply_record(&mut self, key: &[u8], value: Option<&Bytes>) {
-        match (CatalogKey::from_bytes(key), value) {
+        let key = CatalogKey::from_bytes(key);
+        self.revision += 1;
+        if !matches!((key, value), (Some(CatalogKey::Item(_)), Some(_))) {
+            self.content_revision += 1;
+        }
+        match (key, value) {
             (Some(CatalogKey::Space), Some(value)) => {
                 if let Ok(stored) = SpaceRecord::decode(value.clone()) {
                     self.open_vector_space(stored);
@@ -143,6 +150,7 @@ impl CatalogState {
     /// Ends a series of changes. If former ids were among them, the model and the lists are bound to the catalog again.
     pub(super) fn resolve_former_ids(&mut self) {
         if self.former_ids.resolve_chains() {
+            self.content_revision += 1;
             self.model = self.model.as_ref().map(|model| CatalogBinding::new(model.shared(), self));
             self.lists = self.lists.as_ref().map(|lists| CatalogBinding::new(lists.shared(), self));
         }
@@ -200,13 +208,24 @@ impl CatalogState {
         let Some(metadata) = records::stored_to_metadata(&stored) else { return };
         let at = self.get_or_assign_index(&metadata.id);
         let old = self.entries.get_mut(at as usize).and_then(Option::take);
+        let skus: Box<[_]> = stored.skus.iter().filter_map(|own| own.sku.parse().ok()).collect();
+        let vector_hash = hash_vector(&stored.vector);
+        let has_same_content = old.as_ref().is_some_and(|old| {
+            old.vector_hash == vector_hash
+                && old.skus == skus
+                && has_same_lookups(&old.metadata, &metadata)
+                && old.metadata.is_sensitive == metadata.is_sensitive
+        });
+        if !has_same_content {
+            self.content_revision += 1;
+            self.change_count += 1;
+        }
+
         self.item_count += usize::from(old.is_none());
         self.update_lookups(at, old.as_ref().map(|old| &old.metadata), Some(&metadata));
-        let skus: Box<[_]> = stored.skus.iter().filter_map(|own| own.sku.parse().ok()).collect();
         self.update_skus(at, old.as_ref().map_or(&[], |old| &old.skus), &skus);
         let former_ids = stored.former_ids.iter().filter_map(|id| id.parse().ok()).collect();
         self.former_ids.set_item(&metadata.id, former_ids);
-        let vector_hash = hash_vector(&stored.vector);
         let vector = match old {
             Some(old) if old.vector.is_some() && old.vector_hash == vector_hash => old.vector,
             old => {
@@ -225,7 +244,6 @@ impl CatalogState {
         old: Option<&ItemMetadata>,
         new: Option<&ItemMetadata>,
     ) {
-        self.change_count += 1;
         self.columns.update_item(at, old, new);
         self.open_times.resize(self.entries.len(), NEVER_OPEN);
         if let Some(time) = self.open_times.get_mut(at as usize) {
@@ -357,6 +375,7 @@ impl CatalogState {
         let Some(at) = self.index_by_item.remove(item) else { return };
         let Some(old) = self.entries.get_mut(at as usize).and_then(Option::take) else { return };
         self.item_count -= 1;
+        self.change_count += 1;
         self.update_lookups(at, Some(&old.metadata), None);
         self.update_skus(at, &old.skus, &[]);
         self.former_ids.set_item(item, Vec::new());

@@ -160,8 +160,40 @@ fn add_result(outcome: &mut CatalogOutcome, position: u32, result: Result<bool, 
     }
 }
 
-/// Stores items. From log version 7 on, a new item gets the time `now_ms`, and any other keeps its own. From version 17
-/// on, a hidden item stays hidden, and one that comes without a vector, sensitive marks or former ids keeps its own.
+/// Returns the item that a `PUT` stores in place of `old`. From log version 7 on, a new item gets the time `now_ms`, and any
+/// other keeps its own. From version 17 on, a hidden item stays hidden, and one that comes without a vector, sensitive
+/// marks or former ids keeps its own.
+pub(super) fn merge_put(
+    mut item: StoredItem,
+    old: Option<&StoredItem>,
+    now_ms: i64,
+    version: LogVersion,
+) -> StoredItem {
+    item.added_ms = 0;
+    if version >= LogVersion::ADDED_TIMES {
+        item.added_ms = old.map_or(now_ms, |old| old.added_ms);
+    }
+    item = settle_hiding(item, version);
+    if let Some(old) = old.filter(|_| version >= LogVersion::HIDDEN_ITEMS) {
+        item.is_withheld |= old.is_withheld;
+        if item.sensitive.is_empty() {
+            item.sensitive.clone_from(&old.sensitive);
+        }
+        // Users' blocks of a former id end with it.
+        if item.former_ids.is_empty() {
+            item.former_ids.clone_from(&old.former_ids);
+        }
+        if item.vector.is_empty() {
+            item.vector.clone_from(&old.vector);
+        }
+    }
+    item
+}
+
+fn settle_hiding(item: StoredItem, version: LogVersion) -> StoredItem {
+    if version >= LogVersion::HIDDEN_ITEMS { date_to_field(item) } else { item }
+}
+
 pub(super) fn put_items(
     items: Vec<StoredItem>,
     now_ms: i64,
@@ -169,30 +201,10 @@ pub(super) fn put_items(
     view: &mut StateView<'_>,
 ) -> CatalogOutcome {
     let mut outcome = CatalogOutcome::default();
-    for (position, mut item) in (0..).zip(items) {
-        let mut old = read_item(&item.item, view);
-        item.added_ms = 0;
-        if version >= LogVersion::ADDED_TIMES {
-            item.added_ms = old.as_ref().map_or(now_ms, |old| old.added_ms);
-        }
+    for (position, item) in (0..).zip(items) {
+        let old = read_item(&item.item, view).map(|old| settle_hiding(old, version));
         let has_new_vector = !item.vector.is_empty();
-        if version >= LogVersion::HIDDEN_ITEMS {
-            item = date_to_field(item);
-            old = old.map(date_to_field);
-            if let Some(old) = &old {
-                item.is_withheld |= old.is_withheld;
-                if item.sensitive.is_empty() {
-                    item.sensitive.clone_from(&old.sensitive);
-                }
-                // Users' blocks of a former id end with it.
-                if item.former_ids.is_empty() {
-                    item.former_ids.clone_from(&old.former_ids);
-                }
-                if !has_new_vector {
-                    item.vector.clone_from(&old.vector);
-                }
-            }
-        }
+        let item = merge_put(item, old.as_ref(), now_ms, version);
 
         let loses_vector =
             item.vector.is_empty() && old.as_ref().is_some_and(|old| !old.vector.is_empty());
@@ -236,14 +248,30 @@ fn patch_item(
     version: LogVersion,
     view: &mut StateView<'_>,
 ) -> Result<bool, CodedFailure> {
+    let id = patch.values.as_ref().map_or("", |values| &values.item);
+    let old = read_item(id, view)
+        .or_else(|| read_item(&find_owner(id, view)?, view))
+        .map(|old| settle_hiding(old, version));
+    let has_new_vector = old.as_ref().is_none_or(|old| old.item == id)
+        && patch.fields.iter().any(|field| field == "vector");
+    let item = merge_patch(patch, old.as_ref(), now_ms, version)?;
+    if old.as_ref() == Some(&item) {
+        Ok(false)
+    } else {
+        store_item(item, old.as_ref(), has_new_vector, version, view).map_err(refuse_item)
+    }
+}
+
+/// Returns the item after a patch. `old` is the item that the patch names by its id or by a SKU.
+pub(super) fn merge_patch(
+    patch: ItemPatch,
+    old: Option<&StoredItem>,
+    now_ms: i64,
+    version: LogVersion,
+) -> Result<StoredItem, CodedFailure> {
     let ItemPatch { values, fields, create } = patch;
     let values = values.ok_or_else(|| refuse_item("the change has no values"))?;
-    let settle_hiding =
-        if version >= LogVersion::HIDDEN_ITEMS { date_to_field } else { std::convert::identity };
-    let old = read_item(&values.item, view)
-        .or_else(|| read_item(&find_owner(&values.item, view)?, view))
-        .map(settle_hiding);
-    let mut item = match &old {
+    let mut item = match old {
         Some(old) => old.clone(),
         None if create => StoredItem {
             format: FORMAT,
@@ -280,15 +308,10 @@ fn patch_item(
         merge_sku(&mut item, StoredSku { sku: values.item, available, attributes });
     } else {
         merge_values(&mut item, values, &fields);
-        item = settle_hiding(item);
+        item = settle_hiding(item, version);
     }
     drop_null_attributes(&mut item);
-    if old.as_ref() == Some(&item) {
-        Ok(false)
-    } else {
-        store_item(item, old.as_ref(), !is_sku && has_field("vector"), version, view)
-            .map_err(refuse_item)
-    }
+    Ok(item)
 }
 
 fn merge_values(item: &mut StoredItem, mut values: StoredItem, fields: &[String]) {

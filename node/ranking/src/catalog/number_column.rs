@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
+use bailiwick_ann::Bitmap;
 use bailiwick_core::ranking::ItemIndex;
-use roaring::RoaringBitmap;
 
 const BLOCK_ITEMS: usize = 64;
 const KEY_BITS: usize = 16;
@@ -81,14 +81,14 @@ impl NumberColumn {
     }
 
     /// Returns the items whose number is within the bounds, both included.
-    pub(super) fn find_range(&self, range: [f64; 2]) -> RoaringBitmap {
+    pub(super) fn find_range(&self, range: [f64; 2]) -> Bitmap {
         let keys = range.map(number_to_key);
-        let mut bytes = Vec::new();
+        let mut words = Vec::new();
         for (number, block) in &self.0 {
-            bytes.resize(number * BLOCK_ITEMS / 8, 0);
-            bytes.extend(block.find_range(range, keys).to_le_bytes());
+            words.resize(*number, 0);
+            words.push(block.find_range(range, keys));
         }
-        RoaringBitmap::from_lsb0_bytes(0, &bytes)
+        Bitmap::from_words(words)
     }
 }
 
@@ -111,8 +111,8 @@ mod tests {
         for (min, max) in numbers.iter().flat_map(|min| numbers.map(|max| (*min, max))) {
             let inside = indices().filter(|(_, number)| (min..=max).contains(number));
             assert_eq!(
-                column.find_range([min, max]),
-                inside.map(|(index, _)| index).collect(),
+                column.find_range([min, max]).iter().collect::<Vec<_>>(),
+                inside.map(|(index, _)| index).collect::<Vec<_>>(),
                 "{min} {max}"
             );
         }

@@ -1,10 +1,11 @@
 //! The share that uploaded vectors get in `similar`, beside the items' texts.
 //!
 //! Vectors of a weak model can be much worse than matching titles. So both take a test on the catalog's own labels: for an
-//! item, find the one of its type or category among twenty others.
+//! item, find the one of its type or category among twenty others. Without labels, the vectors' clusters decide.
 
 use std::collections::HashMap;
 
+use bailiwick_ann::{Filter, SearchHit};
 use bailiwick_core::ranking::{AttributeRef, ItemIndex, ItemLookup as _, ItemMetadata};
 use bailiwick_proto::validate::AttributeAccess;
 use parking_lot::Mutex;
@@ -16,6 +17,8 @@ const UNTESTED_SHARE: f32 = 0.3;
 /// Vectors that predict nothing still order the items that no text sets apart.
 const SHARE_MIN: f32 = 0.02;
 const SAMPLE_ITEMS_MAX: usize = 4000;
+/// The most items that are looked at for the sample.
+const SCANNED_ITEMS_MAX: usize = 40_000;
 const CASES_MIN: usize = 20;
 const CASES_MAX: usize = 300;
 /// The number of items with another label that each case has.
@@ -25,19 +28,46 @@ const TITLE_ODDS_MIN: f32 = 0.5;
 /// The test is repeated once this share of the items has changed.
 const CHANGED_PERCENT_MAX: usize = 2;
 
-/// The last result, with the number of item changes before it.
+/// The share of vectors that form clusters, in a catalog without labels and with meaningless titles.
+const UNLABELED_SHARE_MAX: f32 = 0.95;
+const UNLABELED_CASES_MAX: usize = 60;
+const UNLABELED_TRIES_MAX: usize = 400;
+/// An item is in a cluster if its neighbor's distance is below this share of the distance that chance gives.
+const CLUSTER_GAP_MAX: f32 = 0.7;
+/// With these odds of finding a vector's neighbor, the titles know what the vectors know.
+const AGREEING_ODDS_MIN: f32 = 0.25;
+const EQUAL_SCORE_MIN: f32 = 0.9999;
+const NEAREST_EF: usize = 32;
+
+/// A result of the test.
+#[derive(Clone, Copy)]
+struct MeasuredShare {
+    /// The number of item changes before it.
+    change_count: usize,
+    share: f32,
+}
+
+/// The last result.
 #[derive(Default)]
-pub(super) struct VectorShare(Mutex<Option<(usize, f32)>>);
+pub(super) struct VectorShare(Mutex<Option<MeasuredShare>>);
 
 impl VectorShare {
+    /// Returns the last result. Only the first call measures.
     pub(super) fn get(&self, catalog: &CatalogView<'_>, change_count: usize) -> f32 {
         let mut last = self.0.lock();
-        match *last {
-            Some((at, share)) if change_count - at <= catalog.len() * CHANGED_PERCENT_MAX / 100 => {
-                share
-            }
-            _ => last.insert((change_count, measure_share(catalog))).1,
-        }
+        last.get_or_insert_with(|| MeasuredShare { change_count, share: measure_share(catalog) })
+            .share
+    }
+
+    pub(super) fn is_outdated(&self, catalog: &CatalogView<'_>, change_count: usize) -> bool {
+        self.0.lock().is_some_and(|last| {
+            change_count - last.change_count > catalog.len() * CHANGED_PERCENT_MAX / 100
+        })
+    }
+
+    pub(super) fn refresh(&self, catalog: &CatalogView<'_>, change_count: usize) {
+        let share = measure_share(catalog);
+        *self.0.lock() = Some(MeasuredShare { change_count, share });
     }
 }
 
@@ -57,28 +87,36 @@ impl<'a> ItemLabel<'a> {
     }
 }
 
-/// Returns labeled items with vectors. A hash of their ids chooses and orders them, so all nodes have the same.
-fn sample_items<'a>(catalog: &'a CatalogView<'_>) -> Vec<(ItemIndex, ItemLabel<'a>)> {
+/// Returns the newest items with vectors. A hash of their ids orders them, so all nodes have the same.
+fn sample_items(catalog: &CatalogView<'_>) -> Vec<ItemIndex> {
+    let newest = catalog
+        .newest_items()
+        .take(SCANNED_ITEMS_MAX)
+        .filter(|index| catalog.vector(*index).is_some());
+    let mut indices: Vec<_> = newest.take(SAMPLE_ITEMS_MAX).collect();
+    indices.sort_by_cached_key(|index| catalog.metadata(*index).map(|item| item.id.stable_hash()));
+    indices
+}
+
+fn label_items<'a>(
+    catalog: &'a CatalogView<'_>,
+    indices: &[ItemIndex],
+) -> Vec<(ItemIndex, ItemLabel<'a>)> {
     let is_type_public = catalog.attribute_mask(AttributeAccess::Public).is_visible("type");
     let mut items = Vec::new();
-    for (index, item) in catalog.iter_items() {
-        if item.available
-            && catalog.vector(index).is_some()
+    for &index in indices {
+        if let Some(item) = catalog.metadata(index).filter(|item| item.available)
             && let Some(label) = ItemLabel::from_item(item, is_type_public)
         {
-            items.push((item.id.stable_hash(), index, label));
+            items.push((index, label));
         }
     }
-    if items.len() > SAMPLE_ITEMS_MAX {
-        items.select_nth_unstable_by_key(SAMPLE_ITEMS_MAX, |(hash, ..)| *hash);
-        items.truncate(SAMPLE_ITEMS_MAX);
-    }
-    items.sort_unstable_by_key(|(hash, ..)| *hash);
-    items.into_iter().map(|(_, index, label)| (index, label)).collect()
+    items
 }
 
 fn measure_share(catalog: &CatalogView<'_>) -> f32 {
-    let sample = sample_items(catalog);
+    let indices = sample_items(catalog);
+    let sample = label_items(catalog, &indices);
     let mean = catalog.mean_vector();
     let mut last_by_label = HashMap::new();
     let mut cases = 0;
@@ -109,13 +147,67 @@ fn measure_share(catalog: &CatalogView<'_>) -> f32 {
         }
     }
     if cases < CASES_MIN {
-        return UNTESTED_SHARE;
+        return estimate_without_labels(catalog, &indices, &mean);
     }
 
     // With equal odds, vectors get a third.
     let vectors = hits_to_odds(vector_hits, cases).powi(2);
     let titles = hits_to_odds(title_hits, cases).max(TITLE_ODDS_MIN).powi(2);
     (vectors / (vectors + 2.0 * titles)).max(SHARE_MIN)
+}
+
+/// Lets the vectors lead as far as they form clusters that the titles know nothing of. The titles are then meaningless, or
+/// the vectors come from something else, such as pictures. Random vectors form no clusters.
+fn estimate_without_labels(catalog: &CatalogView<'_>, sample: &[ItemIndex], mean: &[f32]) -> f32 {
+    let mut cases = 0;
+    let mut clustered = 0;
+    let mut title_hits = 0;
+    for (place, &seed) in sample.iter().enumerate().take(UNLABELED_TRIES_MAX) {
+        let Some(vector) = catalog.vector(seed) else { continue };
+        let nearest = find_nearest_other(catalog, seed, vector);
+        let by_chance = find_nearest_other(catalog, seed, &mirror_vector(vector, mean));
+        // Items that share one vector say nothing about its quality.
+        let Some((nearest, by_chance)) =
+            nearest.zip(by_chance).filter(|(own, _)| own.score < EQUAL_SCORE_MIN)
+        else {
+            continue;
+        };
+
+        clustered += usize::from(1.0 - nearest.score < CLUSTER_GAP_MAX * (1.0 - by_chance.score));
+        if let Some(titles) = catalog.texts().compare_titles(seed) {
+            let mut rivals = sample.iter().cycle().skip(place + 1).take(RIVALS);
+            let of_nearest = titles.measure(nearest.row);
+            title_hits += usize::from(rivals.all(|rival| titles.measure(*rival) < of_nearest));
+        }
+        cases += 1;
+        if cases == UNLABELED_CASES_MAX {
+            break;
+        }
+    }
+    if cases < CASES_MIN {
+        return UNTESTED_SHARE;
+    }
+
+    let unexplained = 1.0 - (hits_to_odds(title_hits, cases) / AGREEING_ODDS_MIN).min(1.0);
+    let lead = (2.0 * clustered as f32 / cases as f32 - 1.0).max(0.0) * unexplained;
+    UNTESTED_SHARE + (UNLABELED_SHARE_MAX - UNTESTED_SHARE) * lead
+}
+
+fn find_nearest_other(
+    catalog: &CatalogView<'_>,
+    seed: ItemIndex,
+    query: &[f32],
+) -> Option<SearchHit> {
+    let hits = catalog.vector_index()?.search(query, 2, NEAREST_EF, Filter::All).ok()?;
+    hits.into_iter().find(|hit| hit.row != seed)
+}
+
+/// Returns a vector that is as far from the mean, in a direction that is unrelated to the given one.
+fn mirror_vector(vector: &[f32], mean: &[f32]) -> Vec<f32> {
+    let pairs = vector.iter().zip(mean).enumerate();
+    pairs
+        .map(|(at, (own, mean))| if at.is_multiple_of(2) { *own } else { 2.0 * mean - own })
+        .collect()
 }
 
 /// Returns the odds of a hit that chance does not explain.
@@ -170,6 +262,33 @@ mod tests {
     fn vectors_lead_as_far_as_they_predict_the_categories() {
         assert_eq!(measure(0.0, true), SHARE_MIN);
         assert!(measure(100.0, true) > 0.99);
-        assert_eq!(measure(100.0, false), UNTESTED_SHARE);
+    }
+
+    #[test]
+    fn without_categories_only_clustered_vectors_lead() {
+        assert_eq!(measure(0.0, false), UNTESTED_SHARE);
+        assert!(measure_titled(name_at_random) > 0.8);
+        assert_eq!(measure_titled(|number| name_at_random(number % 100)), UNTESTED_SHARE);
+    }
+
+    fn name_at_random(seed: usize) -> String {
+        let rng = bailiwick_core::rng::CounterRng::new(seed as u64);
+        (0..8).map(|at| char::from(b'a' + rng.draw_below(at, 26) as u8)).collect()
+    }
+
+    /// Measures 300 items without categories, whose vectors form 100 clusters.
+    fn measure_titled(title: impl Fn(usize) -> String) -> f32 {
+        let centers = Matrix::from_seed(100, 32, 2);
+        let noise = Matrix::from_seed(300, 32, 1);
+        let describe = |number: usize| {
+            let mut vector = centers.row(number % 100).unwrap().to_vec();
+            bailiwick_core::math::add_scaled(&mut vector, noise.row(number).unwrap(), 0.4);
+            let title = title(number);
+            v1::Item { item: number.to_string(), title, vector, ..v1::Item::default() }
+        };
+        let space = VectorSpace::new("default", 32, Metric::Cosine).unwrap();
+        ItemCatalog::standalone(Some(&space), (0..300).map(describe).collect())
+            .view()
+            .vector_share()
     }
 }

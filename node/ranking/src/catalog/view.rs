@@ -29,6 +29,8 @@ use crate::models::{ServedLists, ServedModel};
 
 /// The number of records read at a time when the catalog is loaded.
 const RECORDS_PER_PAGE: usize = 1000;
+/// The number of changed records after which waiting requests get their turn.
+const RECORDS_PER_LOCK: usize = 128;
 
 /// The error for a vector index that could not be used.
 #[derive(Debug, thiserror::Error)]
@@ -119,12 +121,26 @@ impl ItemCatalog {
         for (key, value) in changed.iter().filter(|(key, _)| *key == space_key) {
             state.apply_record(key, value.as_ref());
         }
-        for (key, value) in changed.iter().filter(|(key, _)| *key != space_key) {
+        // Other records, such as the private attributes, must take effect together with the items of their batch.
+        let can_pause = changed.iter().all(|(key, _)| {
+            matches!(
+                CatalogKey::from_bytes(key),
+                Some(CatalogKey::Item(_) | CatalogKey::SkuOwner(_))
+            )
+        });
+        for (count, (key, value)) in
+            (1_usize..).zip(changed.iter().filter(|(key, _)| *key != space_key))
+        {
             state.apply_record(key, value.as_ref());
+            if can_pause
+                && count.is_multiple_of(RECORDS_PER_LOCK)
+                && !state.former_ids.is_outdated()
+            {
+                RwLockWriteGuard::bump(&mut state);
+            }
         }
         state.resolve_former_ids();
         state.applied_index = applied;
-        state.revision += u64::from(!changed.is_empty());
     }
 
     /// Reads the catalog again from the group's records. After an error, the catalog is as before.
@@ -155,6 +171,7 @@ impl ItemCatalog {
         fresh.model = state.model.as_ref().map(|model| CatalogBinding::new(model.shared(), &fresh));
         fresh.lists = state.lists.as_ref().map(|lists| CatalogBinding::new(lists.shared(), &fresh));
         fresh.revision = state.revision + 1;
+        fresh.content_revision = state.content_revision + 1;
         *state = fresh;
         Ok(())
     }
@@ -165,6 +182,7 @@ fn begin_change(
 ) -> RwLockWriteGuard<'_, CatalogState> {
     let mut state = RwLockUpgradableReadGuard::upgrade(state);
     state.revision += 1;
+    state.content_revision += 1;
     state
 }
 
@@ -319,6 +337,14 @@ impl CatalogView<'_> {
         }
     }
 
+    pub(super) fn has_attribute(&self, name: &str) -> bool {
+        self.state.columns.count_values(name).items > 0
+    }
+
+    pub(super) fn count_attributes(&self) -> usize {
+        self.state.columns.count_names()
+    }
+
     /// Returns whether the items have more than one language tag.
     pub fn has_languages(&self) -> bool {
         self.state.columns.count_texts("language") > 1
@@ -400,10 +426,31 @@ impl CatalogView<'_> {
         self.state.vector_share.get(self, self.state.change_count)
     }
 
-    /// Returns a number that rises with each change of items, model or lists. Indices that were found under one revision
-    /// hold for no other.
+    /// Tests the vectors again, if enough items have changed since [`Self::vector_share`] was measured. That takes
+    /// milliseconds, so no request does it.
+    pub fn refresh_vector_share(&self) {
+        self.state.vector_share.refresh(self, self.state.change_count);
+    }
+
+    /// Returns whether [`Self::refresh_vector_share`] has work to do.
+    pub fn is_vector_share_outdated(&self) -> bool {
+        self.state.vector_share.is_outdated(self, self.state.change_count)
+    }
+
+    /// Returns a number that rises with each change of items, model or lists.
     pub fn revision(&self) -> u64 {
         self.state.revision
+    }
+
+    /// Returns a number that rises likewise, but not if only an item's stock, price or a like attribute changes. Indices
+    /// that were found under one number hold for no other.
+    pub fn content_revision(&self) -> u64 {
+        self.state.content_revision
+    }
+
+    /// Returns the number of items that are available.
+    pub(crate) fn count_available(&self) -> usize {
+        self.state.columns.count_available()
     }
 
     /// Returns the log index up to which the view is current.

@@ -17,6 +17,7 @@ pub use file::{ModelFile, ModelFileError};
 pub use lists::ServedLists;
 pub use served::ServedModel;
 pub use store::ModelStore;
+pub(crate) use tuning::choose_ef;
 pub use tuning::tune_index;
 
 use bailiwick_learning::ItemNumbering;

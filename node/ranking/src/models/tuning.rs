@@ -20,3 +20,8 @@ pub fn tune_index(index: &LiveIndex) -> Result<(), AnnError> {
     }
     Ok(())
 }
+
+/// Returns the width of a search for `count` results. It grows with the count beyond the tuned one.
+pub(crate) fn choose_ef(index: &LiveIndex, count: usize) -> usize {
+    count.max(index.ef() * count.max(TUNED_RESULT_COUNT) / TUNED_RESULT_COUNT)
+}

@@ -1,6 +1,6 @@
 //! The data that rankings derive from one history, kept for the next request.
 //!
-//! No kept value depends on a request's session, filters or page. A request with kept values runs the same code as one
+//! No kept value depends on a request's session, filters or page, nor on an item's stock or price. A request with kept values runs the same code as one
 //! without, so both get the same answer.
 
 use std::ops::Deref;
@@ -47,7 +47,7 @@ impl<B: PartialEq, T> CachedValue<B, T> {
 /// Everything besides the history that [`ResolvedHistory`] depends on.
 #[derive(PartialEq)]
 struct HistoryBasis {
-    catalog_revision: u64,
+    content_revision: u64,
     hidden_from: Option<UnixMillis>,
     /// The generation of the vector index, and the width of its searches.
     index_state: Option<(u64, usize)>,
@@ -110,7 +110,7 @@ impl RecommendationInput<'_> {
 
     pub(super) fn resolve_history(&self, catalog: &CatalogView<'_>) -> Arc<ResolvedHistory> {
         let basis = HistoryBasis {
-            catalog_revision: catalog.revision(),
+            content_revision: catalog.content_revision(),
             hidden_from: catalog.hidden_from(),
             index_state: catalog.vector_index().map(|index| (index.generation(), index.ef())),
             faded_to: self.faded_to(),

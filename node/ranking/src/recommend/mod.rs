@@ -19,6 +19,7 @@ mod page;
 mod plan;
 mod playback;
 mod popular;
+mod popularity_cache;
 mod quality;
 mod reasons;
 mod row;
@@ -41,7 +42,8 @@ pub use history::{InterestProfile, PastInteraction, UserHistory};
 pub use kept::{CachedHistory, CachedValue};
 pub use notices::{build_notices, check_against_catalog};
 pub use page::ShownItems;
-pub use popular::{PopularItems, PopularityCache};
+pub use popular::PopularItems;
+pub use popularity_cache::{PopularityCache, PopularityCount};
 pub use quality::QualityTest;
 pub use row::{row_exploration, row_kind, row_objectives};
 

@@ -6,26 +6,17 @@
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 
 use bailiwick_core::ids::ItemId;
 use bailiwick_core::limits::LEADING_POPULAR_ITEMS_MAX;
 use bailiwick_core::policy::PrivacyThresholds;
 use bailiwick_core::ranking::{ExplorationCandidate, ItemIndex, ItemLookup as _};
 use bailiwick_learning::PopularItem;
-use parking_lot::Mutex;
-use tokio::time::Instant;
 
 use super::exploration::CandidatesBasis;
 use super::kept::CachedValue;
 use super::shared::SharedSlates;
 use crate::catalog::CatalogView;
-
-/// The age at which a cached list is computed again.
-const CACHE_AGE_MAX: Duration = Duration::from_secs(1);
-/// The same for a long list. It takes milliseconds to compute, and a few seconds of events hardly change it.
-const LONG_LIST_AGE_MAX: Duration = Duration::from_secs(5);
-const LONG_LIST_ITEMS_MIN: usize = 500;
 
 /// The popular items under one floor.
 #[derive(Default)]
@@ -91,6 +82,10 @@ impl PopularItems {
         let users_min = (!are_all).then_some(thresholds.k_min);
         let listed = ListedAccess { users_min, thresholds: Some(thresholds) };
         Self { listed, ..Self::from(counted.unwrap_or_default()) }
+    }
+
+    pub(super) fn count_leading(&self) -> usize {
+        self.counted.len()
     }
 
     pub(super) fn find_scores(&self, catalog: &CatalogView<'_>) -> Arc<PopularityScores> {
@@ -225,54 +220,5 @@ impl PopularityScores {
             by_category
         });
         by_category.get(category).map_or(&[], Vec::as_slice)
-    }
-}
-
-struct CachedList {
-    thresholds: PrivacyThresholds,
-    began: Instant,
-    /// The time of the domain's lists at the beginning.
-    lists_ms: i64,
-    items: Arc<PopularItems>,
-}
-
-/// A cache of the domain's popular items by their floors.
-#[derive(Default)]
-pub struct PopularityCache {
-    lists: Mutex<Vec<CachedList>>,
-}
-
-impl PopularityCache {
-    /// Returns the items for some floors. They are counted when they are old, and when the domain's lists have another
-    /// time. So counts are never older than the lists.
-    pub fn get_or_compute(
-        &self,
-        thresholds: PrivacyThresholds,
-        lists_ms: i64,
-        count: impl FnOnce() -> Option<Vec<(ItemId, f64)>>,
-    ) -> Arc<PopularItems> {
-        let began = Instant::now();
-        if let Some(cached) =
-            self.lists.lock().iter_mut().find(|entry| entry.thresholds == thresholds)
-            && cached.lists_ms == lists_ms
-        {
-            let age = began.saturating_duration_since(cached.began);
-            let is_long = cached.items.counted.len() >= LONG_LIST_ITEMS_MIN;
-            let age_max = if is_long { LONG_LIST_AGE_MAX } else { CACHE_AGE_MAX };
-            if age < age_max {
-                return Arc::clone(&cached.items);
-            }
-            // While one request computes, the others use a list that has only just expired.
-            if age < age_max + CACHE_AGE_MAX {
-                cached.began = began;
-            }
-        }
-        let items = Arc::new(PopularItems::new(count(), thresholds));
-        let mut lists = self.lists.lock();
-        lists.retain(|other| other.thresholds != thresholds || other.began > began);
-        if lists.iter().all(|other| other.thresholds != thresholds) {
-            lists.push(CachedList { thresholds, began, lists_ms, items: Arc::clone(&items) });
-        }
-        items
     }
 }

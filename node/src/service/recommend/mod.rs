@@ -7,6 +7,7 @@ mod batch;
 mod exploration_seed;
 pub(super) mod label;
 pub(crate) mod page_key;
+mod popular;
 
 use std::sync::Arc;
 
@@ -24,12 +25,11 @@ use bailiwick_languages::{Language, TextCatalog};
 use bailiwick_node_cluster::control::ControlState;
 use bailiwick_node_ranking::catalog::{CatalogView, ItemCatalog};
 use bailiwick_node_ranking::recommend::{
-    CachedHistory, HistoryDisclosure, PopularItems, PopularityCache, RecommendationInput,
-    ReleasedExposure, ShownItems, build_notices, check_against_catalog, explored_to_proto,
-    has_shop_choice, items_to_proto, main_parameters, recommend_items, row_exploration, row_kind,
-    row_objectives, unmet_constraints_to_proto,
+    CachedHistory, HistoryDisclosure, PopularityCache, RecommendationInput, ReleasedExposure,
+    ShownItems, build_notices, check_against_catalog, explored_to_proto, has_shop_choice,
+    items_to_proto, main_parameters, recommend_items, row_exploration, row_kind, row_objectives,
+    unmet_constraints_to_proto,
 };
-use bailiwick_node_users::release_popular_items;
 use bailiwick_proto::caller::read_caller;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::routes::PublicRequest as _;
@@ -548,20 +548,6 @@ impl RecommendService {
     /// Returns the privacy thresholds: the stricter of the decision's and this domain's.
     pub(super) fn privacy_thresholds(&self, decision: &Decision) -> PrivacyThresholds {
         self.context.policy.release_thresholds(decision.privacy_thresholds(), self.context.now())
-    }
-
-    /// Returns the popular items that pass the privacy threshold, or none if the decision forbids aggregate counts.
-    pub(super) fn popular_items(&self, decision: &Decision) -> Arc<PopularItems> {
-        if !decision.granted_signals.contains(Signal::Aggregate) {
-            return Arc::default();
-        }
-
-        let thresholds = self.privacy_thresholds(decision);
-        let built_ms = self.catalog.view().served_lists().map_or(0, |lists| lists.stamp.built_ms);
-        self.popularity_cache.get_or_compute(thresholds, built_ms, || {
-            let groups = self.users.shards.list_popularity()?;
-            Some(release_popular_items(groups.iter().map(Arc::as_ref), thresholds.k_min))
-        })
     }
 
     fn edge_url(&self, domain: Option<&DomainId>) -> Option<String> {

@@ -170,6 +170,11 @@ impl ItemPopularity {
         Self { ranking: RwLock::default(), weighting }
     }
 
+    /// Returns the number of items with a counter.
+    pub fn count_counters(&self) -> usize {
+        self.ranking.read().counters.len()
+    }
+
     fn decode_counter(&self, value: &[u8]) -> Option<ItemCounter> {
         decode_record::<CounterRecord>(value)
             .ok()

@@ -3,15 +3,20 @@
 use std::sync::OnceLock;
 
 use bailiwick_ann::{AnnError, Bitmap, Filter, LiveIndex};
-use bailiwick_core::ranking::{ItemFilter, ItemIndex, ItemLookup as _, ItemSet};
+use bailiwick_core::ranking::{ItemFilter, ItemIndex, ItemSet};
 
 use crate::catalog::{CatalogView, PassingItems};
+use crate::models::choose_ef;
 
-/// The number of nearest items that a history caches: the 100 that a source wants, and spares for those that a
+/// The number of nearest available items that a history caches: the 100 that a source wants, and spares for those that a
 /// request drops.
 const CACHED_HITS: usize = 128;
-/// If at most one item in this many passes, the index gets them as a set. It can then score them instead of searching.
-const LISTED_SHARE: usize = 16;
+/// The cache also has the items that are sold out, so that it outlives a change of stock. It is at most this many times as
+/// long for that.
+const CACHE_GROWTH_MAX: usize = 4;
+/// If at most one item in this many passes, an index with numbers of its own gets them as a set. It can then score them
+/// instead of searching.
+const LISTED_SHARE: usize = 8;
 
 /// The facts about a request's filters that a search has without asking them.
 #[derive(Clone, Copy, Default)]
@@ -24,108 +29,116 @@ pub(in crate::recommend) struct SearchBounds<'a> {
     pub(in crate::recommend) returning: Option<&'a ItemSet>,
 }
 
-/// The available items that are nearest to a history and not in it, best first.
+/// The items that are nearest to a history and not in it, best first.
 #[derive(Default)]
-pub(super) struct CachedHits(OnceLock<Vec<ItemIndex>>);
+pub(super) struct CachedHits(OnceLock<NearestItems>);
 
-impl CachedHits {
-    pub(super) const BYTES_MAX: usize = CACHED_HITS * size_of::<ItemIndex>();
+struct NearestItems {
+    indices: Vec<ItemIndex>,
+    /// Whether the index has no further items.
+    is_complete: bool,
 }
 
-/// A search in a vector index, which may number its items differently from the catalog.
-pub(super) struct IndexSearch<'a, N, R> {
+impl CachedHits {
+    pub(super) fn count_bytes(&self) -> usize {
+        self.0.get().map_or(0, |nearest| size_of_val(&*nearest.indices))
+    }
+}
+
+/// The numbers that a vector index gives to the items, if they are not the catalog's indices.
+#[derive(Clone, Copy)]
+pub(super) struct OwnNumbers<'a> {
+    pub(super) to_number: &'a dyn Fn(ItemIndex) -> Option<u32>,
+    pub(super) to_index: &'a dyn Fn(u32) -> Option<ItemIndex>,
+}
+
+/// A search in a vector index.
+pub(super) struct IndexSearch<'a> {
     pub(super) catalog: &'a CatalogView<'a>,
     pub(super) vector_index: &'a LiveIndex,
+    pub(super) numbers: Option<OwnNumbers<'a>>,
     pub(super) query: &'a [f32],
     pub(super) cache: &'a CachedHits,
     pub(super) bounds: SearchBounds<'a>,
-    /// Turns a catalog index into the item's number in the vector index.
-    pub(super) to_number: N,
-    /// Turns a number in the vector index into the item's catalog index.
-    pub(super) to_index: R,
 }
 
-impl<N: Fn(ItemIndex) -> Option<u32>, R: Fn(u32) -> Option<ItemIndex>> IndexSearch<'_, N, R> {
+impl IndexSearch<'_> {
     pub(super) fn find_nearest(
         &self,
         wanted: usize,
         filter: &ItemFilter<'_>,
     ) -> Result<Vec<ItemIndex>, AnnError> {
         if let Some(indices) = filter.passing_items() {
-            return self.search_among(
-                wanted,
-                indices.iter().copied().filter(|index| filter.allows(*index)),
-            );
+            let numbers = self.indices_to_numbers(indices.iter().copied());
+            return self.search_index(wanted, Some(&numbers), |index| filter.allows(index));
         }
-        if let Some(few) = self
-            .bounds
-            .passing
-            .filter(|indices| indices.count() * LISTED_SHARE <= self.vector_index.len())
-        {
-            // The other filters seldom drop an item, so they check only the hits.
-            let mut hits = self.search_among(wanted, few.iter())?;
-            let found = hits.len();
-            hits.retain(|index| filter.allows(*index));
-            if found < wanted || hits.len() * 2 > wanted {
-                return Ok(hits);
-            }
+        if let Some(passing) = self.bounds.passing {
+            return self.search_passing(wanted, passing, filter);
         }
-        if let SearchBounds { passing: None, seen: Some(seen), .. } = self.bounds
+
+        if let Some(seen) = self.bounds.seen
             && wanted < CACHED_HITS
+            && let Some(cached) = self.find_cached_hits(seen)?
         {
-            let cached = self.find_cached_hits(seen)?;
-            let hits: Vec<_> = filter.select(cached.iter().copied()).take(wanted).collect();
-            if hits.len() == wanted || cached.len() < CACHED_HITS {
+            let hits: Vec<_> = filter.select(cached.indices.iter().copied()).take(wanted).collect();
+            if hits.len() == wanted || cached.is_complete {
                 return Ok(hits);
             }
         }
-        self.search_where(wanted, |index| {
-            self.bounds.passing.is_none_or(|indices| indices.contains(index))
-                && filter.allows(index)
-        })
+        self.search_index(wanted, None, |index| filter.allows(index))
     }
 
-    /// Returns the nearest items that are new to the history. Only the first call searches.
-    fn find_cached_hits(&self, seen: &ItemSet) -> Result<&[ItemIndex], AnnError> {
-        if let Some(hits) = self.cache.0.get() {
-            return Ok(hits);
-        }
-        let hits = self.search_where(CACHED_HITS, |index| self.is_new(index, seen))?;
-        Ok(self.cache.0.get_or_init(|| hits))
-    }
-
-    fn search_among(
+    fn search_passing(
         &self,
-        count: usize,
-        indices: impl Iterator<Item = ItemIndex>,
+        wanted: usize,
+        passing: &PassingItems,
+        filter: &ItemFilter<'_>,
     ) -> Result<Vec<ItemIndex>, AnnError> {
-        let numbers: Bitmap = indices.filter_map(&self.to_number).collect();
-        self.search_index(count, Filter::Rows(&numbers))
+        if self.numbers.is_none() {
+            self.search_index(wanted, Some(passing.as_bitmap()), |index| filter.allows(index))
+        } else if passing.count() * LISTED_SHARE <= self.vector_index.len() {
+            let numbers = self.indices_to_numbers(passing.iter());
+            self.search_index(wanted, Some(&numbers), |index| filter.allows(index))
+        } else {
+            self.search_index(wanted, None, |index| passing.contains(index) && filter.allows(index))
+        }
     }
 
-    fn search_where(
+    /// Returns the nearest items that are new to the history. Only the first call searches. Returns `None` if so many items
+    /// are sold out that the cache would seldom have enough.
+    fn find_cached_hits(&self, seen: &ItemSet) -> Result<Option<&NearestItems>, AnnError> {
+        let count = CACHED_HITS * self.catalog.len() / self.catalog.count_available().max(1);
+        if self.cache.0.get().is_none() && count <= CACHE_GROWTH_MAX * CACHED_HITS {
+            let indices = self.search_index(count, None, |index| !seen.contains(index))?;
+            let is_complete = indices.len() < count;
+            self.cache.0.get_or_init(|| NearestItems { indices, is_complete });
+        }
+        Ok(self.cache.0.get())
+    }
+
+    fn indices_to_numbers(&self, indices: impl Iterator<Item = ItemIndex>) -> Bitmap {
+        match self.numbers {
+            Some(numbers) => indices.filter_map(numbers.to_number).collect(),
+            None => indices.collect(),
+        }
+    }
+
+    fn number_to_index(&self, number: u32) -> Option<ItemIndex> {
+        self.numbers.map_or(Some(number), |numbers| (numbers.to_index)(number))
+    }
+
+    /// Returns the nearest items that pass. If they are all `among` some numbers, the index can plan by those.
+    fn search_index(
         &self,
         count: usize,
+        among: Option<&Bitmap>,
         passes: impl Fn(ItemIndex) -> bool,
     ) -> Result<Vec<ItemIndex>, AnnError> {
-        self.search_index(
-            count,
-            Filter::Where(&|number| (self.to_index)(number).is_some_and(&passes)),
-        )
-    }
-
-    fn search_index(&self, count: usize, filter: Filter<'_>) -> Result<Vec<ItemIndex>, AnnError> {
-        let hits = self.vector_index.search(
-            self.query,
-            count,
-            count.max(self.vector_index.ef()),
-            filter,
-        )?;
-        Ok(hits.into_iter().filter_map(|hit| (self.to_index)(hit.row)).collect())
-    }
-
-    fn is_new(&self, index: ItemIndex, seen: &ItemSet) -> bool {
-        let is_available = || self.catalog.metadata(index).is_some_and(|item| item.available);
-        !seen.contains(index) && (self.catalog.open_since(index).is_some() || is_available())
+        let accepts: &dyn Fn(u32) -> bool =
+            &|number| self.number_to_index(number).is_some_and(&passes);
+        let filter = among.map_or(Filter::Where(accepts), |rows| Filter::RowsWhere(rows, accepts));
+        let ef = choose_ef(self.vector_index, count);
+        let hits = self.vector_index.search(self.query, count, ef, filter)?;
+        Ok(hits.into_iter().filter_map(|hit| self.number_to_index(hit.row)).collect())
     }
 }

@@ -8,7 +8,7 @@ use bailiwick_core::ranking::{ItemFilter, ItemIndex, ItemLookup as _, Occasion};
 use bailiwick_learning::{PooledHistory, SimilarityScorer};
 
 use super::ItemScores;
-use super::search::{CachedHits, IndexSearch, SearchBounds};
+use super::search::{CachedHits, IndexSearch, OwnNumbers, SearchBounds};
 use crate::catalog::{CatalogBinding, CatalogView};
 use crate::models::ServedModel;
 use crate::recommend::evidence::{Evidence, NeighborKind};
@@ -39,7 +39,7 @@ impl ModelQuery {
     pub(super) fn count_bytes(&self) -> usize {
         self.pooled.count_bytes()
             + self.seeds.capacity() * size_of::<(ItemIndex, f32)>()
-            + CachedHits::BYTES_MAX
+            + self.hits.count_bytes()
     }
 }
 
@@ -90,21 +90,20 @@ impl ItemScores for ModelScores<'_> {
         wanted: usize,
         filter: &ItemFilter<'_>,
     ) -> Result<Vec<ItemIndex>, AnnError> {
-        let to_number = |index| self.evidence.model_number(index);
-        let to_index =
-            |number| self.model.number_to_index(number).filter(|index| to_number(*index).is_some());
-        let vector_index = self.model.index();
-        let query = self.scorer.query_vector();
-        let catalog = self.evidence.catalog;
-        let cache = &self.query.hits;
+        let numbers = OwnNumbers {
+            to_number: &|index| self.evidence.model_number(index),
+            to_index: &|number| {
+                let index = self.model.number_to_index(number)?;
+                self.evidence.model_number(index).map(|_| index)
+            },
+        };
         IndexSearch {
-            catalog,
-            vector_index,
-            query,
-            cache,
+            catalog: self.evidence.catalog,
+            vector_index: self.model.index(),
+            numbers: Some(numbers),
+            query: self.scorer.query_vector(),
+            cache: &self.query.hits,
             bounds: self.bounds,
-            to_number,
-            to_index,
         }
         .find_nearest(wanted, filter)
     }
@@ -163,7 +162,7 @@ impl VectorQuery {
 
     pub(super) fn count_bytes(&self) -> usize {
         let seeds = self.seeds.capacity() * size_of::<(ItemIndex, f32, f32)>();
-        2 * size_of_val(&*self.mean) + seeds + CachedHits::BYTES_MAX
+        2 * size_of_val(&*self.mean) + seeds + self.hits.count_bytes()
     }
 }
 
@@ -205,8 +204,7 @@ impl ItemScores for VectorScores<'_> {
             query: &query.direction,
             cache: &query.hits,
             bounds,
-            to_number: Some,
-            to_index: Some,
+            numbers: None,
         }
         .find_nearest(wanted, filter)
     }

@@ -85,3 +85,43 @@ fn a_new_item_at_the_index_of_a_deleted_one_is_neither_seen_nor_popular() {
     let [kept, fresh] = rank(&replica);
     assert!(kept == fresh && kept.items.len() == 2);
 }
+
+#[test]
+fn a_change_of_price_or_stock_keeps_the_cache_and_shows_no_wrong_item() {
+    let vectors = Matrix::from_seed(ITEMS as usize, 8, 9);
+    let mut replica = CatalogReplica::new();
+    replica.put_items((0..ITEMS).map(|number| v1::Item {
+        vector: vectors.row(number as usize).unwrap().to_vec(),
+        ..item(number)
+    }));
+    let revision = replica.catalog.view().content_revision();
+    let decision = decided(agreeing());
+    let history = liked(&[1, 2, 3]).into();
+    let popular = PopularItems::default();
+    let rank = |replica: &CatalogReplica, asked| {
+        let [kept, fresh] = rank_twice(&replica.catalog, &history, &popular, &decision, asked, &[]);
+        assert!(kept == fresh);
+        kept.items.iter().map(|item| item.index).collect::<Vec<_>>()
+    };
+    let cheap = json!({"filter": {"attributes": {"price": {"max": 5}}}});
+    let best = rank(&replica, json!({}))[0];
+    let id = replica.catalog.view().metadata(best).unwrap().id.to_string();
+    assert!(rank(&replica, cheap.clone()).is_empty());
+
+    for (price, is_available) in [(3, true), (3, false), (3, true), (9, true)] {
+        let change = json!({"item": id, "available": is_available, "attributes": {"price": price}});
+        assert_eq!(replica.patch_item(change), None);
+        assert_eq!(rank(&replica, json!({})).contains(&best), is_available);
+        assert_eq!(rank(&replica, cheap.clone()) == [best], is_available && price <= 5);
+    }
+    assert_eq!(replica.catalog.view().content_revision(), revision);
+    for change in
+        [json!({"title": "Other"}), json!({"sensitive": ["health"]}), json!({"vector": [0]})]
+    {
+        let before = replica.catalog.view().content_revision();
+        let mut change = change;
+        change["item"] = id.as_str().into();
+        assert_eq!(replica.patch_item(change), None);
+        assert!(replica.catalog.view().content_revision() > before);
+    }
+}
