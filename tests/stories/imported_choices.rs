@@ -46,6 +46,18 @@ async fn a_nightly_file_withdraws_a_consent_when_it_changes_and_only_then() {
 }
 
 #[tokio::test]
+async fn a_file_also_withdraws_a_consent_that_was_given_after_an_erasure() {
+    let anna = TestUser::new(cluster().await, "returned", "US-CA");
+    anna.set_consent(json!({"consent": "granted"})).await;
+    erase(&anna).await;
+    anna.set_consent(json!({"consent": "granted"})).await;
+    for consent in ["granted", "withdrawn"] {
+        import(json!([{"person": "returned", "consent": consent}])).await;
+        assert_eq!(read_consent(&anna).await, consent);
+    }
+}
+
+#[tokio::test]
 async fn a_refusal_in_a_bad_line_is_stored_or_reported() {
     let anna = TestUser::new(cluster().await, "bad-line", "US-CA");
     anna.set_consent(json!({"consent": "granted"})).await;

@@ -162,17 +162,20 @@ async fn a_withdrawal_in_the_former_home_s_file_follows_the_user_once() {
     expect(&moved.0, "PUT /v1/me/consent", json!({"consent": "granted"})).await;
 
     let file = json!([{"person": "filed-1", "consent": "withdrawn"}]);
-    let answer = import(file.clone()).await;
-    assert_eq!(answer["unstored_refusals"], json!([]), "{answer}");
-    eventually("the withdrawal arrives", LONG, || async {
-        let choices = expect(&moved.0, "GET /v1/me/consent", Value::Null).await;
-        (choices["consent"] == "withdrawn").ok_or(choices.to_string())
-    })
-    .await;
+    for _ in 0..2 {
+        import(json!([{"person": "filed-1", "consent": "granted"}])).await;
+        let answer = import(file.clone()).await;
+        assert_eq!(answer["unstored_refusals"], json!([]), "{answer}");
+        eventually("the withdrawal arrives", LONG, || async {
+            let choices = expect(&moved.0, "GET /v1/me/consent", Value::Null).await;
+            (choices["consent"] == "withdrawn").ok_or(choices.to_string())
+        })
+        .await;
 
-    expect(&moved.0, "PUT /v1/me/consent", json!({"consent": "granted"})).await;
-    import(file).await;
-    assert_eq!(expect(&moved.0, "GET /v1/me/consent", Value::Null).await["consent"], "granted");
+        expect(&moved.0, "PUT /v1/me/consent", json!({"consent": "granted"})).await;
+        import(file.clone()).await;
+        assert_eq!(expect(&moved.0, "GET /v1/me/consent", Value::Null).await["consent"], "granted");
+    }
     let child = import(json!([{"person": "filed-1", "age_band": "13"}])).await;
     assert_eq!(child["unstored_refusals"][0]["lines"], json!([1]), "{child}");
 }

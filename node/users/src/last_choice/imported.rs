@@ -38,14 +38,20 @@ impl<T: UserAnswer> ImportedAnswer<T> {
         self.value.meaning() == AnswerMeaning::Refuses
     }
 
-    /// Returns the value and the time of a refusal that the last import did not have. Without a time, it is made now.
-    fn date_new_refusal(
-        self,
+    /// Returns the change for a refusal that the last import did not have. Without a time, it is made now.
+    fn patch_new_refusal(
+        answer: Option<Self>,
         was_refused: Option<bool>,
         now: UnixMillis,
-    ) -> Option<(T, UnixMillis)> {
-        let is_new = self.is_refusal() && (self.answered_at.is_some() || was_refused != Some(true));
-        is_new.then(|| (self.value, self.answered_at.map_or(now, |at| at.min(now))))
+        build_patch: impl FnOnce(Option<T>, UnixMillis) -> ConsentPatch,
+    ) -> Option<ConsentPatch> {
+        let refusal = answer.filter(Self::is_refusal)?;
+        let is_new = refusal.answered_at.is_some() || was_refused != Some(true);
+        let requested_at = refusal.answered_at.map_or(now, |at| at.min(now));
+        is_new.then(|| ConsentPatch {
+            requested_at,
+            ..build_patch(Some(refusal.value), requested_at)
+        })
     }
 
     /// Joins the answers of two rows. A refusal outranks a permission, and that an open question.
@@ -189,48 +195,44 @@ impl<T: UserAnswer> StoredAnswer<'_, T> {
     }
 }
 
-fn create_patch(requested_at: UnixMillis) -> ConsentPatch {
-    ConsentPatch { requested_at, ..ConsentPatch::default() }
-}
-
 impl UserPrivacyState {
     /// Returns the refusals of an import that the new home of a user who has left must get, as changes with their times.
     /// This domain no longer knows the user's answers, so only an unchanged file counts as older than those.
     pub fn list_new_refusals(&self, stated: ImportedChoices, now: UnixMillis) -> Vec<ConsentPatch> {
         let last = self.choices.imported;
-        let mut patches = Vec::new();
-        if let Some((value, at)) =
-            stated.consent.and_then(|it| it.date_new_refusal(last.consent, now))
-        {
-            patches.push(ConsentPatch { consent: Some(value), ..create_patch(at) });
-        }
-        if let Some((value, at)) =
-            stated.sensitive.and_then(|it| it.date_new_refusal(last.sensitive, now))
-        {
-            patches.push(ConsentPatch { sensitive: Some(value), ..create_patch(at) });
-        }
-        if let Some((value, at)) =
-            stated.toggle.and_then(|it| it.date_new_refusal(last.toggle, now))
-        {
-            patches.push(ConsentPatch { toggle: Some(value), ..create_patch(at) });
-        }
-        if let Some((value, at)) =
-            stated.advertising.and_then(|it| it.date_new_refusal(last.advertising, now))
-        {
-            patches.push(ConsentPatch {
-                purposes: PurposeSwitches::new(Some(value), None, at),
-                ..create_patch(at)
-            });
-        }
-        if let Some((value, at)) =
-            stated.notification.and_then(|it| it.date_new_refusal(last.notification, now))
-        {
-            patches.push(ConsentPatch {
-                purposes: PurposeSwitches::new(None, Some(value), at),
-                ..create_patch(at)
-            });
-        }
-        patches
+        let none = ConsentPatch::default();
+        let patches = [
+            ImportedAnswer::patch_new_refusal(stated.consent, last.consent, now, |consent, _| {
+                ConsentPatch { consent, ..none }
+            }),
+            ImportedAnswer::patch_new_refusal(
+                stated.sensitive,
+                last.sensitive,
+                now,
+                |sensitive, _| ConsentPatch { sensitive, ..none },
+            ),
+            ImportedAnswer::patch_new_refusal(stated.toggle, last.toggle, now, |toggle, _| {
+                ConsentPatch { toggle, ..none }
+            }),
+            ImportedAnswer::patch_new_refusal(
+                stated.advertising,
+                last.advertising,
+                now,
+                |off, at| ConsentPatch { purposes: PurposeSwitches::new(off, None, at), ..none },
+            ),
+            ImportedAnswer::patch_new_refusal(
+                stated.notification,
+                last.notification,
+                now,
+                |off, at| ConsentPatch { purposes: PurposeSwitches::new(None, off, at), ..none },
+            ),
+        ];
+        patches.into_iter().flatten().collect()
+    }
+
+    /// Returns whether an import's permission can't apply, because the user has left or was once erased.
+    pub fn bars_imported_permissions(&self) -> bool {
+        self.erased_at.is_some() || self.has_left()
     }
 
     /// Returns whether the user permits something that an import refuses.
@@ -274,7 +276,7 @@ impl UserPrivacyState {
         let before = self.choices.clone();
         let refuses_profile =
             before.consent.meaning() == AnswerMeaning::Refuses || before.toggle == Toggle::Off;
-        let can_permit = !is_erased && !refuses_profile && !self.has_left();
+        let can_permit = !refuses_profile && !self.bars_imported_permissions();
         let own = &mut self.choices;
         let at = &mut own.answered_at;
         let mut last = own.imported;

@@ -79,6 +79,43 @@ fn a_refusal_outlives_erasures_and_new_rows_until_its_user_lifts_it() {
     assert_eq!(replica.read_known("anna"), UserPrivacyState::default());
 }
 
+/// Imports a line about a user who has left. Returns the number of refusals that go to the new home.
+fn import_consent(replica: &mut UsersReplica, consent: Consent, now: UnixMillis) -> usize {
+    let row =
+        bailiwick_proto::validate::ConsentChange { consent: Some(consent), ..Default::default() };
+    let choices = ImportedChoices::from_row(row, Default::default(), None);
+    let known = replica.read_known("anna");
+    let claim = ImportClaim { choices, now, is_remembered: true };
+    let merged = known.merge(UserClaim::ImportedChoices(&claim)).unwrap();
+    if let Some(patch) = known.plan_change(&merged).patch {
+        let when = CommandTime { requested_at: now, proposed_at: now };
+        let command =
+            replica.builder.put_consent(&replica.reader(), &test_user_key("anna"), patch, when);
+        replica.apply(command.unwrap()).unwrap();
+    }
+    known.list_new_refusals(choices, now).len()
+}
+
+#[test]
+fn a_former_home_passes_a_file_s_refusal_on_whenever_it_is_new_and_only_then() {
+    let mut replica = UsersReplica::new();
+    replica.choose("anna", ConsentPatch { requested_at: days_ago(9), ..consent(Consent::Granted) });
+    replica.erase("anna", UserErasure { is_move: true, ..Default::default() }, days_ago(8));
+    let files = [Consent::Withdrawn, Consent::Withdrawn, Consent::Granted, Consent::Withdrawn];
+    let counts: Vec<_> = (files.into_iter().zip([7, 6, 5, 4]))
+        .map(|(file, days)| import_consent(&mut replica, file, days_ago(days)))
+        .collect();
+    assert_eq!(counts, [1, 0, 0, 1]);
+
+    replica.expire_tombstones();
+    assert_eq!(import_consent(&mut replica, Consent::Withdrawn, days_ago(3)), 0);
+    replica.erase("anna", UserErasure::default(), days_ago(2));
+    replica.expire_tombstones();
+    import_consent(&mut replica, Consent::Granted, days_ago(1));
+    assert_eq!(replica.read_known("anna").choices.consent, Consent::Withdrawn);
+    assert_eq!(replica.read_user("anna"), None);
+}
+
 #[test]
 fn nothing_from_before_a_reset_returns_by_its_time_by_its_id_or_without_a_time() {
     let mut replica = UsersReplica::new();
