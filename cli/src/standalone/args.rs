@@ -27,7 +27,7 @@ pub(crate) struct StandaloneArgs {
     /// The OpenID provider of your users. Without one, backends use `bailiwick key`.
     #[arg(long, help_heading = FIRST_START)]
     pub(super) issuer: Option<String>,
-    /// The kind of service: general, social, vlop or vod. Laws and texts depend on it. Earlier keys keep their own.
+    /// The kind of service: general, social, vlop or vod. Laws and texts depend on it. API keys have it by default.
     #[arg(long)]
     pub(super) service: Option<Service>,
     /// The cluster's name.

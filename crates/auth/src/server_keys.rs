@@ -14,6 +14,7 @@ use std::sync::Arc;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::ids::{DomainId, Issuer, Jurisdiction, Subject, UnixMillis};
 use bailiwick_core::limits::TOKEN_LIFE_S_MAX;
+use bailiwick_core::policy::Service;
 use bailiwick_proto::edge::NamedUser;
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::v1::ServerKey;
@@ -255,6 +256,18 @@ impl fmt::Debug for ServerKeyTable {
 }
 
 impl TokenVerifier {
+    /// Returns a key with the kind of service that applies to it now. Without this, a key from before the installation
+    /// became a social network would miss the rules for minors.
+    pub fn resolve_key_service(&self, key: &ServerKey) -> ServerKey {
+        let is_default = !key.is_service_named && key.service == Service::General.to_string();
+        match self.default_key_service {
+            Some(service) if is_default => {
+                ServerKey { service: service.to_string(), ..key.clone() }
+            }
+            _ => key.clone(),
+        }
+    }
+
     /// Replaces the API keys, unless they have this version already.
     pub fn adopt_server_keys(
         &self,
@@ -266,7 +279,7 @@ impl TokenVerifier {
         }
         let mut table = ServerKeyTable { version: Some(version), ..ServerKeyTable::default() };
         for record in records {
-            let record = record.borrow();
+            let record = &self.resolve_key_service(record.borrow());
             if record.name.is_empty() {
                 table.domains.insert(record.domain.clone(), record.clone());
             }

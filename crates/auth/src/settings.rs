@@ -177,27 +177,16 @@ impl TokenSettings {
         }
         key.client = client.clone();
         key.service = service.to_string();
+        key.is_service_named = named.is_some();
         Ok(())
     }
 
-    /// Returns the advice to replace a key that was made before the installation got a kind of service with more rules.
-    pub fn find_service_advice<'a>(
-        &self,
-        keys: impl IntoIterator<Item = &'a ServerKey>,
-    ) -> Option<String> {
-        let service = self.service?;
+    /// Returns the kind of service of the keys that were made as `general` by default, if it is another one by now.
+    /// Registered apps keep their own.
+    pub(super) fn find_default_key_service(&self) -> Option<Service> {
         let first = self.first_issuer.as_ref().and_then(|name| self.issuers.get(name));
-        if first.map_or(&self.own_clients, |rules| &rules.clients).is_some() {
-            return None;
-        }
-        let key = keys.into_iter().find(|key| {
-            !key.is_revoked && is_backend_key(key) && key.service == Service::General.to_string()
-        })?;
-        Some(format!(
-            "the API key {} is for a `general` service, so the rules for `{service}` don't apply to its users: \
-             replace the key, or register your apps as `clients` under [tokens]",
-            key.name
-        ))
+        let clients = first.map_or(&self.own_clients, |rules| &rules.clients);
+        self.service.filter(|_| clients.is_none())
     }
 
     /// Returns the advice to state whose users a login names, if a backend's key is older than the first issuer.

@@ -29,6 +29,7 @@ pub struct TokenVerifier {
     pub(super) server_keys: RwLock<Arc<ServerKeyTable>>,
     pub(super) merges_unmarked_guests: bool,
     service: Service,
+    pub(super) default_key_service: Option<Service>,
     subject_warning: Once,
 }
 
@@ -52,6 +53,7 @@ impl TokenVerifier {
     pub fn open(settings: TokenSettings) -> Result<Self, TokenSetupError> {
         crypto::install_provider();
         let service = settings.service();
+        let default_key_service = settings.find_default_key_service();
         let mut issuers = BTreeMap::new();
         for (name, rules) in settings.issuers {
             let keys = match &rules.jwks {
@@ -66,6 +68,7 @@ impl TokenVerifier {
             server_keys: RwLock::default(),
             merges_unmarked_guests: settings.merges_unmarked_guests,
             service,
+            default_key_service,
             subject_warning: Once::new(),
         })
     }

@@ -211,7 +211,9 @@ impl OperatorService {
                 .filter(|it| it.domain == domain.as_str())
                 .cloned()
                 .collect(),
-            server_keys: view.ledger.list_server_keys(domain).cloned().collect(),
+            server_keys: (view.ledger.list_server_keys(domain))
+                .map(|key| self.cluster.context.token_verifier.resolve_key_service(key))
+                .collect(),
             has_staff: view.ledger.has_staff(domain),
             receipt_key_number: view.ledger.key_number(domain),
             newest_log_version: LogVersion::NEWEST.number(),

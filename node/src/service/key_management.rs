@@ -94,7 +94,7 @@ impl OperatorService {
             scopes: key.scopes.clone(),
             created_at: time_to_rfc3339(UnixMillis(key.created_ms)).unwrap_or_default(),
             is_revoked: key.is_revoked,
-            service: key.service.clone(),
+            service: self.cluster.context.token_verifier.resolve_key_service(key).service,
         });
         v1::ServerKeyList { keys: keys.collect(), ..v1::ServerKeyList::default() }
     }

@@ -705,6 +705,10 @@ pub struct ServerKey {
     #[prost(string, tag = "5")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     pub service: ::prost::alloc::string::String,
+    /// Whether the key's maker chose its kind of service. Otherwise a `general` key follows the installation.
+    #[prost(bool, tag = "12")]
+    #[serde(deserialize_with = "crate::json_field::read_nullable")]
+    pub is_service_named: bool,
     /// The issuer whose users the key names.
     #[prost(string, tag = "6")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]

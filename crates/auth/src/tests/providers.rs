@@ -156,23 +156,26 @@ fn a_provider_that_comes_after_a_backend_s_key_must_say_whose_users_it_names() {
     }
 }
 
-#[test]
-fn a_key_from_before_the_kind_of_service_is_named() {
-    let advise = |section: serde_json::Value, service: &str| {
-        let raw: crate::RawTokens = serde_json::from_value(section).unwrap();
-        let key = bailiwick_proto::v1::ServerKey {
-            name: "forum".into(),
-            scopes: vec!["events".into()],
-            service: service.into(),
-            ..Default::default()
-        };
-        crate::TokenSettings::try_from(&raw).unwrap().find_service_advice([&key])
+/// Makes a key under the default settings, and returns its kind of service under the later `section`.
+fn change_settings(named_service: &str, section: Value) -> String {
+    let mut key = bailiwick_proto::v1::ServerKey {
+        name: "forum".into(),
+        service: named_service.into(),
+        ..Default::default()
     };
-    assert!(advise(json!({"service": "social"}), "general").unwrap().contains("API key forum"));
-    assert_eq!(advise(json!({"service": "social"}), "social"), None);
-    assert_eq!(advise(json!({}), "general"), None);
-    assert_eq!(
-        advise(json!({"service": "social", "clients": {"forum": "general"}}), "general"),
-        None
-    );
+    TokenSettings::default().complete_server_key(&mut key, []).unwrap();
+    let raw: RawTokens = serde_json::from_value(section).unwrap();
+    let verifier = TokenVerifier::open(TokenSettings::try_from(&raw).unwrap()).unwrap();
+    verifier.resolve_key_service(&key).service
+}
+
+#[test]
+fn a_key_follows_the_kind_of_service_unless_its_own_was_chosen() {
+    assert_eq!(change_settings("", json!({"service": "social"})), "social");
+    assert_eq!(change_settings("", json!({})), "general");
+    for named in ["general", "vod"] {
+        assert_eq!(change_settings(named, json!({"service": "social"})), named);
+    }
+    let registered = json!({"service": "social", "clients": {"forum": "general"}});
+    assert_eq!(change_settings("", registered), "general");
 }
