@@ -155,7 +155,10 @@ pub(crate) async fn start_node(
     tasks: &TaskSupervisor,
 ) -> Result<Node, ServeError> {
     match Node::start(config.clone(), render_audit_file, tasks).await {
-        Ok(node) => Ok(node),
+        Ok(node) => {
+            tasks.spawn_cancellable("free memory", crate::allocator::purge_regularly());
+            Ok(node)
+        }
         Err(error) => {
             if args.explain_failure_seconds > 0 {
                 tracing::error!("this node can't start: {}", error.describe());

@@ -22,7 +22,7 @@ impl AttributeValue {
         let list = self.list.as_ref().map(|list| AttributeRef::Texts(&list.texts));
         self.text
             .as_ref()
-            .map(AttributeRef::Text)
+            .map(|text| AttributeRef::Text(text))
             .or(self.number.map(AttributeRef::Number))
             .or(list)
     }
@@ -31,7 +31,7 @@ impl AttributeValue {
 impl From<AttributeRef<'_>> for AttributeValue {
     fn from(value: AttributeRef<'_>) -> Self {
         match value {
-            AttributeRef::Text(text) => text.clone().into(),
+            AttributeRef::Text(text) => text.to_owned().into(),
             AttributeRef::Number(number) => number.into(),
             AttributeRef::Texts(texts) => texts.to_vec().into(),
         }

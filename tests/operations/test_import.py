@@ -73,6 +73,17 @@ class Publication(ServeStory):
         items = require(f"{self.edge}/v1/recommendations", "POST", request)["items"]
         self.assertEqual({item["item"] for item in items}, {"tee", "tent"})
 
+    def test_no_later_file_creates_a_private_record(self):
+        self.open_with_feed()
+        self.import_items("id,sku,title,status\ncap,C1,Cap,public\nvip,V1,Secret Deal,private\n")
+        self.assertEqual(self.read_as_staff("items/V1")["item"], "vip")
+        self.assertNotIn("Secret", json.dumps(self.read_as_staff("items")))
+        self.import_items("id,title\nvip,Secret Deal\n")
+        self.assertIsNone(self.read_as_visitor("vip"))
+        self.import_items("id,title,status\nvip,Deal,public\n")
+        items = require(f"{self.edge}/v1/recommendations", "POST", {"candidates": ["vip"]})["items"]
+        self.assertEqual([item["item"] for item in items], ["vip"])
+
     def kill_import(self, words, text, has_begun):
         (file := self.root / "large.csv").write_text(text)
         command = [PROGRAM, "import", *words, str(file)]

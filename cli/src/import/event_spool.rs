@@ -2,12 +2,15 @@
 //!
 //! The cluster stores the rows of a person in one step. A file in the order of time scatters them, and the longer it is,
 //! the fewer meet in one batch. Without parts, ten times the people would take far more than ten times as long.
+//!
+//! The rows are personal data, and a disk keeps freed blocks. So they are encrypted with a key that never leaves memory.
 
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, BufWriter, Read, Seek as _, Write};
 
 use bailiwick_proto::v1;
 use prost::Message as _;
+use ring::aead::{self, Aad, LessSafeKey, Nonce, UnboundKey};
 use sha2::{Digest as _, Sha256};
 
 use super::upload::UploadBrowser;
@@ -36,16 +39,55 @@ impl SpoolFile for BufWriter<File> {
     }
 }
 
+/// The cipher of one part. It numbers the events, so no nonce is used twice.
+struct PartCipher {
+    key: LessSafeKey,
+    event_count: u64,
+}
+
+impl PartCipher {
+    fn generate() -> io::Result<Self> {
+        let key = UnboundKey::new(&aead::CHACHA20_POLY1305, &rand::random::<[u8; 32]>());
+        Ok(Self { key: LessSafeKey::new(key.map_err(|_| describe_damage())?), event_count: 0 })
+    }
+
+    fn take_nonce(&mut self) -> Nonce {
+        self.event_count += 1;
+        let [nonce @ .., _, _, _, _] = u128::from(self.event_count).to_le_bytes();
+        Nonce::assume_unique_for_key(nonce)
+    }
+
+    fn encrypt_event(&mut self, bytes: &mut Vec<u8>) -> io::Result<()> {
+        let nonce = self.take_nonce();
+        self.key.seal_in_place_append_tag(nonce, Aad::empty(), bytes).map_err(|_| describe_damage())
+    }
+
+    fn decrypt_event<'a>(&mut self, bytes: &'a mut [u8]) -> io::Result<&'a mut [u8]> {
+        let nonce = self.take_nonce();
+        self.key.open_in_place(nonce, Aad::empty(), bytes).map_err(|_| describe_damage())
+    }
+}
+
+fn describe_damage() -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, "a temporary file is damaged")
+}
+
+struct PartWriter {
+    file: Box<dyn SpoolFile>,
+    cipher: PartCipher,
+}
+
 /// The parts that are still to be sent: in temporary files without names, or in the browser of an upload.
 pub(super) struct EventSpool {
     /// The parts by their number from 1. Those that were sent, in this run or an earlier one, are `None`.
-    parts: Vec<Option<Box<dyn SpoolFile>>>,
+    parts: Vec<Option<PartWriter>>,
 }
 
 /// The events of one part, in the order of the file.
 pub(super) struct SpoolPart {
     pub(super) number: u64,
     reader: BufReader<Box<dyn Read>>,
+    cipher: PartCipher,
 }
 
 impl EventSpool {
@@ -61,15 +103,19 @@ impl EventSpool {
         first_part: u64,
         browser: Option<&UploadBrowser>,
     ) -> io::Result<Self> {
-        let create_file = |number| -> io::Result<Box<dyn SpoolFile>> {
-            match browser {
-                Some(browser) => Ok(browser.create_part(number, part_count)),
-                None => Ok(Box::new(BufWriter::new(tempfile::tempfile()?))),
+        let mut parts = Vec::new();
+        for number in 1..=part_count {
+            if number < first_part {
+                parts.push(None);
+                continue;
             }
-        };
-        let parts = (1..=part_count)
-            .map(|number| (number >= first_part).then(|| create_file(number)).transpose());
-        Ok(Self { parts: parts.collect::<io::Result<_>>()? })
+            let file: Box<dyn SpoolFile> = match browser {
+                Some(browser) => browser.create_part(number, part_count),
+                None => Box::new(BufWriter::new(tempfile::tempfile()?)),
+            };
+            parts.push(Some(PartWriter { file, cipher: PartCipher::generate()? }));
+        }
+        Ok(Self { parts })
     }
 
     /// Adds an event to its person's part. Returns false if that part was already sent.
@@ -79,10 +125,11 @@ impl EventSpool {
         let [a, b, c, d, ..] = hash;
         let at = u32::from_le_bytes([a, b, c, d]) as usize % self.parts.len();
         let Some(Some(part)) = self.parts.get_mut(at) else { return Ok(false) };
-        let message = event.encode_to_vec();
-        part.write_all(&line.to_le_bytes())?;
-        part.write_all(&(message.len() as u64).to_le_bytes())?;
-        part.write_all(&message).map(|()| true)
+        let mut message = event.encode_to_vec();
+        part.cipher.encrypt_event(&mut message)?;
+        part.file.write_all(&line.to_le_bytes())?;
+        part.file.write_all(&(message.len() as u64).to_le_bytes())?;
+        part.file.write_all(&message).map(|()| true)
     }
 
     /// Takes the first part that is left.
@@ -91,7 +138,8 @@ impl EventSpool {
         let Some((number, part)) = numbered.find_map(|(at, part)| Some((at, part.take()?))) else {
             return Ok(None);
         };
-        Ok(Some(SpoolPart { number, reader: BufReader::new(part.into_reader()?) }))
+        let reader = BufReader::new(part.file.into_reader()?);
+        Ok(Some(SpoolPart { number, reader, cipher: PartCipher { event_count: 0, ..part.cipher } }))
     }
 }
 
@@ -105,7 +153,8 @@ impl SpoolPart {
             let length = self.read_number()?;
             message.clear();
             self.reader.by_ref().take(length).read_to_end(&mut message)?;
-            events.push((line, v1::ImportedEvent::decode(message.as_slice())?));
+            let plain = self.cipher.decrypt_event(&mut message)?;
+            events.push((line, v1::ImportedEvent::decode(&*plain)?));
         }
         Ok(events)
     }
@@ -157,6 +206,17 @@ mod tests {
             expected.retain(|(_, event)| people.contains(&event.person));
             assert_eq!(events, expected);
         }
+    }
+
+    #[test]
+    fn a_part_s_file_names_no_person() {
+        let mut spool = EventSpool::new(1, 1, None).unwrap();
+        let event = v1::ImportedEvent { person: "anna@example.org".into(), ..Default::default() };
+        spool.add_event(1, &event).unwrap();
+        let mut bytes = Vec::new();
+        spool.take_part().unwrap().unwrap().reader.read_to_end(&mut bytes).unwrap();
+        assert!(bytes.len() > event.person.len());
+        assert!(!String::from_utf8_lossy(&bytes).contains("anna"));
     }
 
     #[test]

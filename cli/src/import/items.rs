@@ -53,6 +53,7 @@ impl ItemSink {
         if self.replaces {
             let items = patches.map(|patch| {
                 let mut item = v1::Item::from(patch.clone());
+                // Until an upgrade is finalized, a `PUT` without former ids removes them.
                 let stored = self.renames.former_ids.get(&item.item);
                 if let Some(stored) = stored.filter(|_| item.former_ids.is_empty()) {
                     item.former_ids.clone_from(stored);
@@ -152,6 +153,7 @@ pub(super) fn import_items(
 
     let mut hidden = (!file.restricted_ids().is_empty()).then_some(drafts.withdrawn_count);
     let sink = sender.finish_with(async |sink| {
+        drafts.reserve_skus(&sink.router, &file).await?;
         // A file of which the catalog took nothing is the wrong file.
         if sink.upserted == 0 {
             return Ok(());

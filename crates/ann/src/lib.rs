@@ -42,6 +42,7 @@ pub use index::live::LiveIndex;
 pub use index::merge::MergeReport;
 pub use index::request::{SearchHit, SearchRequest, SearchResponse};
 pub use index::tune::TuningResult;
+pub use index::vectors::IndexVectors;
 pub use memory::bitmap::Bitmap;
 pub use options::{IndexOptions, VectorPrecision};
 pub use space::{DIMENSIONS_MAX, Metric, ROW_LIMIT, RowId, VALUE_MAX, VectorSpace};

@@ -61,7 +61,7 @@ impl VectorSpace {
 
     /// Returns a vector or query in the form in which it is stored and compared: checked, without negative zeros, and
     /// at unit length for cosine.
-    pub(crate) fn prepare_vector(&self, vector: &[f32]) -> Result<Vec<f32>, AnnError> {
+    pub fn prepare_vector(&self, vector: &[f32]) -> Result<Vec<f32>, AnnError> {
         if vector.len() != self.dimensions {
             return Err(AnnError::LengthMismatch {
                 found: vector.len(),

@@ -62,8 +62,10 @@ pub const ITEMS_BODY_BYTES_MAX: usize = 64 << 20;
 pub const BATCH_ITEMS_MAX: usize = 200;
 /// Changes of items that a router sends to a node at once.
 pub const BATCH_PATCHES_MAX: usize = 500;
-/// Bytes of one item's line.
-pub const ITEM_LINE_BYTES_MAX: usize = 256 << 10;
+/// Bytes of one item's line. JSON takes more room than the stored item.
+pub const ITEM_LINE_BYTES_MAX: usize = 1 << 20;
+/// Bytes of a stored item with its SKUs.
+pub const ITEM_BYTES_MAX: usize = 512 << 10;
 /// Bytes of a title or creator.
 pub const TITLE_BYTES_MAX: usize = 1024;
 /// Categories of one item. The same limit holds for each kind of a user's interests.

@@ -28,7 +28,7 @@ fn lists(users: &[Vec<u32>]) -> ItemNeighbors {
 
 fn texts() -> TextIndex {
     let describe = |item: usize| ItemMetadata {
-        creator: Some(format!("creator {}", item % 7)),
+        creator: Some(format!("creator {}", item % 7).into()),
         ..ItemMetadata::new(item.to_string().parse().unwrap())
     };
     TextIndex::default().with_items((0..ITEMS).map(describe).collect::<Vec<_>>().iter().map(Some))

@@ -11,7 +11,7 @@ pub enum GenerationEvent {
     Published,
     /// The generation was fetched from a peer and imported.
     Fetched,
-    /// The generation was imported from this node's own disk.
+    /// The generation was opened from this node's own disk.
     Opened,
     /// The generation was not available, or brought nothing new.
     Failed,

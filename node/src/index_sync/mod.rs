@@ -1,9 +1,5 @@
 //! Generations of the item index, which nodes share. The leader of the catalog group builds a generation and
 //! publishes it in the group's log. The others fetch its file instead of building their own.
-//!
-//! ```text
-//! <sha256>.index   an index file of `bailiwick-ann`; its note names the item of each row
-//! ```
 
 mod counts;
 mod plan;
@@ -17,8 +13,7 @@ pub use counts::{GenerationCounters, GenerationEvent};
 pub use task::maintain_index;
 
 use bailiwick_node_cluster::replication::RaftGroups;
-use bailiwick_node_ranking::blobs::BlobStore;
-use bailiwick_node_ranking::catalog::ItemCatalog;
+use bailiwick_node_ranking::catalog::{IndexFolder, ItemCatalog};
 
 use crate::blob_transfer::BlobTransfer;
 
@@ -32,8 +27,8 @@ pub struct IndexSync {
     pub groups: RaftGroups,
     /// The items and their index.
     pub catalog: Arc<ItemCatalog>,
-    /// The generation files on this node's disk.
-    pub blob_store: Arc<BlobStore>,
+    /// The files of the indexes on this node's disk.
+    pub folder: Arc<IndexFolder>,
     /// The counters of generation events.
     pub counters: GenerationCounters,
 }
@@ -41,6 +36,6 @@ pub struct IndexSync {
 impl IndexSync {
     /// Sends the file that a peer requests.
     pub async fn send(&self, tx: AnySender, rx: FrameReceiver) {
-        self.blob_transfer.serve_blob(&self.blob_store, |_| true, tx, rx).await;
+        self.blob_transfer.serve_blob(&self.folder.generations, |_| true, tx, rx).await;
     }
 }

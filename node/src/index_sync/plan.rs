@@ -12,10 +12,9 @@ const REMAINING_BACKLOG_MAX: (usize, usize) = (3, 4);
 /// it. The sum is about four times what a build takes on an idle machine.
 const WAIT_BASE: Duration = Duration::from_secs(30);
 const WAIT_PER_ROW: Duration = Duration::from_millis(4);
-/// With this many unmerged rows, a node waits no longer.
-const WAITING_ROWS_MAX: usize = 1 << 17;
-/// With this many unmerged rows, a merge begins even during an upload. Each search scans them, in about a millisecond.
-const UPLOADED_ROWS_MAX: usize = 1 << 18;
+/// With this many values in unmerged vectors, a merge begins even during an upload. Each search scans them, in about three
+/// milliseconds. With twice as many, a node waits no longer for another one's generation.
+const UNMERGED_VALUES_MAX: usize = 1 << 26;
 
 /// The outcome of an attempt to import a generation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,14 +38,14 @@ pub(super) struct PublishedGeneration {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct IndexStatus {
     pub(super) is_merge_due: bool,
-    /// Many vectors have come in the last seconds, so more will probably follow.
+    /// Many items have changed in the last seconds, so more will probably follow.
     pub(super) is_uploading: bool,
     /// The number of rows that a merge would bring up to date.
     pub(super) unmerged_changes: usize,
     /// The number of live rows.
     pub(super) live_rows: usize,
-    /// The number of rows in the mutable part, which every search scans.
-    pub(super) unmerged_rows: usize,
+    /// The number of values in the mutable part, which every search scans.
+    pub(super) unmerged_values: usize,
     /// This node leads the catalog group.
     pub(super) is_leader: bool,
     /// The latest published generation.
@@ -72,22 +71,22 @@ pub(super) enum SyncAction {
 
 /// Returns the next action for a status.
 pub(super) fn next_action(status: &IndexStatus) -> SyncAction {
-    // Each merge lays out the whole index again, so during an upload the index must first grow by half.
-    let is_early = status.is_uploading
-        && status.unmerged_rows * 3 < status.live_rows
-        && status.unmerged_rows < UPLOADED_ROWS_MAX;
-    if !status.is_merge_due || is_early {
+    if !status.is_merge_due {
         return SyncAction::Idle;
     }
-    if status.unmerged_changes.saturating_mul(LIVE_ROWS_PER_CHANGE_MAX) < status.live_rows {
-        return SyncAction::Build;
-    }
+    let is_small =
+        status.unmerged_changes.saturating_mul(LIVE_ROWS_PER_CHANGE_MAX) < status.live_rows;
     let useful = status.published.filter(|published| is_worth_importing(status, published));
     match useful.map(|published| published.outcome) {
-        Some(None) => SyncAction::Import,
+        Some(None) if !is_small => SyncAction::Import,
+        // One build after an upload takes half as long as linking its rows in several merges.
+        _ if status.is_uploading && status.unmerged_values < UNMERGED_VALUES_MAX => {
+            SyncAction::Idle
+        }
+        _ if is_small => SyncAction::Build,
         _ if status.is_leader => SyncAction::BuildAndPublish,
         Some(Some(AttemptOutcome::Failed)) => SyncAction::Build,
-        _ if status.unmerged_rows >= WAITING_ROWS_MAX
+        _ if status.unmerged_values >= 2 * UNMERGED_VALUES_MAX
             || status.waited >= wait_limit(status.unmerged_changes) =>
         {
             SyncAction::Build
@@ -117,7 +116,7 @@ mod tests {
         is_uploading: false,
         unmerged_changes: 10_000,
         live_rows: 10_000,
-        unmerged_rows: 0,
+        unmerged_values: 0,
         is_leader: false,
         published: None,
         waited: Duration::ZERO,
@@ -138,7 +137,7 @@ mod tests {
         check(SEEN, SyncAction::Wait);
         check(IndexStatus { waited: Duration::from_secs(69), ..SEEN }, SyncAction::Wait);
         check(IndexStatus { waited: Duration::from_secs(70), ..SEEN }, SyncAction::Build);
-        check(IndexStatus { unmerged_rows: WAITING_ROWS_MAX, ..SEEN }, SyncAction::Build);
+        check(IndexStatus { unmerged_values: 2 * UNMERGED_VALUES_MAX, ..SEEN }, SyncAction::Build);
     }
 
     #[test]
@@ -183,13 +182,12 @@ mod tests {
     }
 
     #[test]
-    fn during_an_upload_the_index_first_grows_by_half() {
-        let uploading =
-            IndexStatus { is_uploading: true, is_leader: true, unmerged_rows: 10_000, ..SEEN };
-        check(IndexStatus { live_rows: 30_001, ..uploading }, SyncAction::Idle);
-        check(IndexStatus { live_rows: 30_000, ..uploading }, SyncAction::BuildAndPublish);
-        let ended = IndexStatus { is_uploading: false, live_rows: 30_001, ..uploading };
-        check(ended, SyncAction::BuildAndPublish);
+    fn a_build_waits_for_the_end_of_an_upload_within_a_bound() {
+        let uploading = IndexStatus { is_uploading: true, is_leader: true, ..SEEN };
+        check(uploading, SyncAction::Idle);
+        check(IndexStatus { published: named(9_000, None), ..uploading }, SyncAction::Import);
+        let long = IndexStatus { unmerged_values: UNMERGED_VALUES_MAX, ..uploading };
+        check(long, SyncAction::BuildAndPublish);
     }
 
     #[test]

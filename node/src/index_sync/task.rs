@@ -1,5 +1,5 @@
-//! The background task that maintains the item index. It imports a due generation if another node has built it,
-//! and builds it otherwise.
+//! The background task that maintains the catalog's indexes. It imports a due generation if another node has built it,
+//! and builds it otherwise. It also saves the index of texts.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -26,21 +26,36 @@ use super::{GenerationEvent, IndexSync};
 
 /// The time between two checks of the index.
 const SYNC_INTERVAL: Duration = Duration::from_millis(500);
-/// With this many new rows between two checks, an upload is under way. It has ended after this pause.
-const UPLOAD_ROWS_MIN: usize = 250;
+/// With this many changed items between two checks, an upload is under way. It has ended after this pause.
+const UPLOAD_ITEMS_MIN: usize = 250;
 const UPLOAD_PAUSE_MAX: Duration = Duration::from_secs(2);
 /// The time for which an unreachable generation is requested again. After a start, peers come up one by one.
 const FETCH_RETRY_MAX: Duration = Duration::from_secs(10);
+/// The least time between two saves of the index of texts, also if one fails.
+const TEXTS_INTERVAL_MIN: Duration = Duration::from_secs(60);
 /// The timeout for publishing a generation.
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Maintains the index. Searches and writes continue in the meantime.
 pub async fn maintain_index(index_sync: Arc<IndexSync>, tasks: TaskSupervisor) {
     let mut state = SyncState::default();
+    let mut uploads = UploadDetector::new(index_sync.catalog.view().change_count());
+    let mut texts_due_at = Instant::now();
     let mut ticks = interval(SYNC_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
     loop {
         ticks.tick().await;
+        state.is_uploading = uploads.observe_changes(index_sync.catalog.view().change_count());
+        // The texts come first, because their save frees memory for a merge.
+        if !state.is_uploading
+            && Instant::now() >= texts_due_at
+            && index_sync.folder.has_outdated_texts(&index_sync.catalog)
+        {
+            index_sync.save_texts(&tasks).await;
+            texts_due_at = Instant::now() + TEXTS_INTERVAL_MIN;
+            continue;
+        }
+
         let Some(index) = index_sync.catalog.vector_index() else { continue };
         // A merge that panicked would panic again.
         if let Err(MergeAborted) = index_sync.sync_once(&index, &mut state, &tasks).await {
@@ -52,6 +67,28 @@ pub async fn maintain_index(index_sync: Arc<IndexSync>, tasks: TaskSupervisor) {
 /// A merge was canceled or panicked.
 struct MergeAborted;
 
+/// Tells whether many items are changing, so that more will probably follow.
+struct UploadDetector {
+    change_count: usize,
+    /// The last check that found many changes.
+    uploaded_at: Option<Instant>,
+}
+
+impl UploadDetector {
+    fn new(change_count: usize) -> Self {
+        Self { change_count, uploaded_at: None }
+    }
+
+    /// Returns whether an upload is under way.
+    fn observe_changes(&mut self, change_count: usize) -> bool {
+        if change_count.abs_diff(self.change_count) >= UPLOAD_ITEMS_MIN {
+            self.uploaded_at = Some(Instant::now());
+        }
+        self.change_count = change_count;
+        self.uploaded_at.is_some_and(|at| at.elapsed() < UPLOAD_PAUSE_MAX)
+    }
+}
+
 /// The attempts so far.
 #[derive(Default)]
 struct SyncState {
@@ -61,22 +98,23 @@ struct SyncState {
     latest: Option<(Vec<u8>, Option<AttemptOutcome>)>,
     /// The time since which another node's generation is awaited.
     waiting_since: Option<Instant>,
-    /// The number of unmerged rows at the last check.
-    unmerged_rows: usize,
-    /// The last check that found many new rows.
-    uploaded_at: Option<Instant>,
+    is_uploading: bool,
 }
 
 impl SyncState {
-    /// Takes note of the published generation. Returns whether it is new.
-    fn observe_generation(
-        &mut self,
-        index: &Arc<LiveIndex>,
-        published: Option<&GenerationManifest>,
-    ) -> bool {
-        if !std::ptr::eq(self.index.as_ptr(), Arc::as_ptr(index)) {
-            *self = Self { index: Arc::downgrade(index), ..Self::default() };
+    /// Takes note of the catalog's index. Returns whether it is new.
+    fn observe_index(&mut self, index: &Arc<LiveIndex>) -> bool {
+        let is_new = !std::ptr::eq(self.index.as_ptr(), Arc::as_ptr(index));
+        if is_new {
+            self.index = Arc::downgrade(index);
+            self.latest = None;
+            self.waiting_since = None;
         }
+        is_new
+    }
+
+    /// Takes note of the published generation. Returns whether it is new.
+    fn observe_generation(&mut self, published: Option<&GenerationManifest>) -> bool {
         let latest = self.latest.as_ref().map(|(sha256, _)| sha256);
         let Some(published) = published.filter(|published| latest != Some(&published.sha256))
         else {
@@ -98,21 +136,15 @@ impl SyncState {
 
     fn status(&mut self, index: &LiveIndex, is_leader: bool, rows: Option<u64>) -> IndexStatus {
         let is_merge_due = index.needs_merge();
-        let unmerged_rows = index.unmerged_len();
-        let before = std::mem::replace(&mut self.unmerged_rows, unmerged_rows);
-        // After a merge, the rows that remain are those that came meanwhile.
-        if unmerged_rows.checked_sub(before).unwrap_or(unmerged_rows) >= UPLOAD_ROWS_MIN {
-            self.uploaded_at = Some(Instant::now());
-        }
         self.waiting_since = is_merge_due.then(|| self.waiting_since.unwrap_or_else(Instant::now));
         let outcome = self.latest.as_ref().and_then(|(_, outcome)| *outcome);
         let rows = rows.map(|rows| usize::try_from(rows).unwrap_or(usize::MAX));
         IndexStatus {
             is_merge_due,
-            is_uploading: self.uploaded_at.is_some_and(|at| at.elapsed() < UPLOAD_PAUSE_MAX),
+            is_uploading: self.is_uploading,
             unmerged_changes: index.unmerged_changes(),
             live_rows: index.len(),
-            unmerged_rows,
+            unmerged_values: index.unmerged_len() * index.space().dimensions,
             is_leader,
             published: rows.map(|rows| PublishedGeneration { rows, outcome }),
             waited: self.waiting_since.map_or(Duration::ZERO, |since| since.elapsed()),
@@ -131,9 +163,12 @@ impl IndexSync {
         state: &mut SyncState,
         tasks: &TaskSupervisor,
     ) -> Result<(), MergeAborted> {
+        if state.observe_index(index) && index.generation() > 0 {
+            self.counters.increment(GenerationEvent::Opened);
+        }
         let published = self.catalog.published_generation();
-        if state.observe_generation(index, published.as_deref()) {
-            self.remove_stale_files(published.as_deref()).await;
+        if state.observe_generation(published.as_deref()) {
+            self.remove_stale_files().await;
         }
         let is_leader = self.catalog_group().is_some_and(|group| group.is_leader());
         let status = state.status(index, is_leader, published.as_ref().map(|named| named.rows));
@@ -148,18 +183,30 @@ impl IndexSync {
             }
             (SyncAction::Build, _) => _ = self.build_generation(index, tasks).await?,
             (SyncAction::BuildAndPublish, _) => self.build_and_publish(index, tasks).await?,
-            (SyncAction::Idle | SyncAction::Wait | SyncAction::Import, _) => {}
+            (SyncAction::Idle | SyncAction::Wait | SyncAction::Import, _) => return Ok(()),
         }
+        self.remove_stale_files().await;
         Ok(())
     }
 
-    /// Removes the files of generations that are no longer published.
-    async fn remove_stale_files(&self, published: Option<&GenerationManifest>) {
-        let Some(sha256) = published.map(|published| published.sha256.clone()) else { return };
-        let store = Arc::clone(&self.blob_store);
-        let kept =
-            self.blob_transfer.offload.call(move || store.retain_blobs([sha256.as_slice()])).await;
-        if let Ok(Err(error)) = kept {
+    async fn save_texts(self: &Arc<Self>, tasks: &TaskSupervisor) {
+        let this = Arc::clone(self);
+        let saving = tasks.spawn_blocking("texts", move || this.folder.save_texts(&this.catalog));
+        match saving.join().await.unwrap_or(Err(GenerationError::TaskFailed)) {
+            Ok(()) => tracing::info!("saved the index of texts"),
+            Err(error) => tracing::warn!(%error, "the index of texts was not saved"),
+        }
+    }
+
+    /// Removes all generations but the published one, which peers may fetch, and the newest, from which this node starts.
+    async fn remove_stale_files(&self) {
+        let published = self.catalog.published_generation().map(|it| it.sha256.clone());
+        let store = Arc::clone(&self.folder.generations);
+        let kept = self.blob_transfer.offload.call(move || {
+            let newest = store.find_newest()?;
+            store.retain_blobs(published.iter().chain(&newest).map(Vec::as_slice))
+        });
+        if let Ok(Err(error)) = kept.await {
             tracing::warn!(%error, "stale generation files are still on the disk");
         }
     }
@@ -210,7 +257,7 @@ impl IndexSync {
         let content = BlobId::from_parts(&published.sha256, published.length);
         let content = content.ok_or(GenerationError::WrongContent("a hash has 32 bytes"))?;
         let event = self.ensure_file(content, &published.node).await?;
-        let path = self.blob_store.blob_path(&content.sha256);
+        let path = self.folder.generations.blob_path(&content.sha256);
         let this = Arc::clone(self);
         let index = Arc::clone(index);
         let published = Arc::clone(published);
@@ -227,7 +274,7 @@ impl IndexSync {
         content: BlobId,
         node: &str,
     ) -> Result<GenerationEvent, GenerationError> {
-        let store = Arc::clone(&self.blob_store);
+        let store = Arc::clone(&self.folder.generations);
         let found = self.blob_transfer.offload.call(move || store.find_verified(&content)).await;
         if found.map_err(|_| GenerationError::TaskFailed)??.is_some() {
             return Ok(GenerationEvent::Opened);
@@ -235,30 +282,34 @@ impl IndexSync {
         let node = NodeName::new(node).ok();
         let fetched = self
             .blob_transfer
-            .fetch_blob(RpcMethod::IndexFile, content, &self.blob_store, node.as_ref())
+            .fetch_blob(RpcMethod::IndexFile, content, &self.folder.generations, node.as_ref())
             .await;
         fetched.map(|()| GenerationEvent::Fetched).map_err(GenerationError::Fetch)
     }
 
-    /// Builds a generation. Returns `None` if the index returned an error.
+    /// Builds a generation, and saves it. Returns `None` if one of the two has failed.
     async fn build_generation(
-        &self,
+        self: &Arc<Self>,
         index: &Arc<LiveIndex>,
         tasks: &TaskSupervisor,
-    ) -> Result<Option<MergeReport>, MergeAborted> {
-        let merging = Arc::clone(index);
-        match tasks.spawn_blocking("merge", move || merge_and_tune(&merging)).join().await {
-            Ok(Ok(merged)) => {
-                self.counters.increment(GenerationEvent::Built);
-                tracing::info!(?merged, "merged the index");
-                Ok(Some(merged))
-            }
-            Ok(Err(error)) => {
-                tracing::error!(%error, "the index was not merged");
-                Ok(None)
-            }
-            Err(_) => Err(MergeAborted),
-        }
+    ) -> Result<Option<GenerationManifest>, MergeAborted> {
+        let this = Arc::clone(self);
+        let index = Arc::clone(index);
+        let built = tasks.spawn_blocking("merge", move || {
+            let merged = merge_and_tune(&index)?;
+            tracing::info!(?merged, "merged the index");
+            let saved = generation::write_generation_file(
+                &this.catalog,
+                &index,
+                &merged,
+                &this.folder.generations,
+                &this.blob_transfer.own_node.name,
+            );
+            this.counters.increment(GenerationEvent::Built);
+            saved
+        });
+        let saved = built.join().await.map_err(|_| MergeAborted)?;
+        Ok(saved.inspect_err(|error| tracing::warn!(%error, "no generation was saved")).ok())
     }
 
     async fn build_and_publish(
@@ -266,8 +317,8 @@ impl IndexSync {
         index: &Arc<LiveIndex>,
         tasks: &TaskSupervisor,
     ) -> Result<(), MergeAborted> {
-        let Some(merged) = self.build_generation(index, tasks).await? else { return Ok(()) };
-        match self.publish_generation(index, merged, tasks).await {
+        let Some(manifest) = self.build_generation(index, tasks).await? else { return Ok(()) };
+        match self.publish_generation(manifest).await {
             Ok(()) => self.counters.increment(GenerationEvent::Published),
             // The others wait for a while, and then build their own generation.
             Err(error) => tracing::warn!(%error, "a generation of the index was not published"),
@@ -276,35 +327,15 @@ impl IndexSync {
     }
 
     async fn publish_generation(
-        self: &Arc<Self>,
-        index: &Arc<LiveIndex>,
-        merged: MergeReport,
-        tasks: &TaskSupervisor,
+        &self,
+        manifest: GenerationManifest,
     ) -> Result<(), GenerationError> {
         // A new leader builds its own generation.
         let group = self
             .catalog_group()
             .filter(|group| group.is_leader())
             .ok_or(GenerationError::LeadershipLost)?;
-        let this = Arc::clone(self);
-        let writing = Arc::clone(index);
-        let written = tasks.spawn_blocking("generation", move || {
-            generation::write_generation_file(
-                &this.catalog,
-                &writing,
-                &merged,
-                &this.blob_store,
-                &this.blob_transfer.own_node.name,
-            )
-        });
-        let manifest = written.join().await.map_err(|_| GenerationError::TaskFailed)??;
-        let sha256 = manifest.sha256.clone();
-        let proposed = propose_generation(&group, &self.signer, manifest).await;
-        // If it is unknown whether the generation was published, the file stays until another one is published.
-        if proposed.as_ref().is_err_and(|failure| failure.kind != ErrorKind::Uncertain) {
-            self.blob_store.remove(&sha256)?;
-        }
-        proposed.map_err(GenerationError::Publish)
+        propose_generation(&group, &self.signer, manifest).await.map_err(GenerationError::Publish)
     }
 }
 

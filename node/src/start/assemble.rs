@@ -9,7 +9,6 @@ use bailiwick_node_cluster::policy::{LawLeases, PolicyResolver};
 use bailiwick_node_cluster::replication::{
     ClockMonitor, ControlClient, HolderPlanner, PeerStatuses, RaftGroup, RaftGroups,
 };
-use bailiwick_node_ranking::blobs::BlobStore;
 use bailiwick_node_ranking::models::ModelStore;
 use bailiwick_node_ranking::recommend::PopularityCache;
 use bailiwick_node_users::crypto::DomainSecret;
@@ -204,6 +203,7 @@ impl NodeComponents {
             machine: Arc::clone(&self.machine),
             order: Arc::clone(&self.order),
             has_stated_packs: false.into(),
+            catalog: Arc::clone(&self.catalog),
             event_buffer: Arc::clone(&self.event_buffer),
             planner: Arc::new(HolderPlanner {
                 mesh: Arc::clone(&self.mesh),
@@ -264,13 +264,13 @@ impl StartContext<'_> {
         groups: &RaftGroups,
         exchange: &Arc<BlobTransfer>,
     ) -> Result<IndexSync, StartError> {
-        let folder = BlobStore::open(&self.config.data_dir.join("generations"), "index")?;
+        derived.index_folder.generations.prepare()?;
         Ok(IndexSync {
             signer: Arc::clone(&self.machine.keys.signer),
             blob_transfer: Arc::clone(exchange),
             groups: groups.clone(),
             catalog: Arc::clone(&derived.catalog),
-            blob_store: Arc::new(folder),
+            folder: Arc::clone(&derived.index_folder),
             counters: GenerationCounters::default(),
         })
     }

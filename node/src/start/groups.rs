@@ -14,7 +14,7 @@ use bailiwick_node_cluster::control::ControlState;
 use bailiwick_node_cluster::peer_rpc::PeerRpcHandler;
 use bailiwick_node_cluster::proofs::RefusalCounters;
 use bailiwick_node_cluster::replication::{ClockMonitor, HelloBuilder, PeerStatuses, RaftGroups};
-use bailiwick_node_ranking::catalog::ItemCatalog;
+use bailiwick_node_ranking::catalog::{IndexFolder, ItemCatalog};
 use bailiwick_node_users::crypto::keys::receipt_public_key;
 use bailiwick_node_users::crypto::{DomainSecret, KeyRing, SecretKey};
 use bailiwick_node_users::decision_log::folder::{DECISIONS_DIR, add_member};
@@ -93,6 +93,7 @@ pub(super) struct StartContext<'a> {
 pub(super) struct DerivedViews {
     pub(super) control: Arc<ControlState>,
     pub(super) catalog: Arc<ItemCatalog>,
+    pub(super) index_folder: Arc<IndexFolder>,
     pub(super) refusals: Arc<RefusalCounters>,
     pub(super) gate: Arc<MessageGate>,
     pub(super) users: Vec<(Arc<RecordCipher>, Arc<ItemPopularity>)>,
@@ -185,12 +186,14 @@ impl StartContext<'_> {
             CATALOG_RULES,
             clock,
         );
+        let index_folder = Arc::new(IndexFolder::new(&self.config.data_dir.join("generations")));
         Ok(DerivedViews {
             cached_users: Arc::default(),
             control,
             refusals,
             gate: Arc::new(gate),
-            catalog: Arc::default(),
+            catalog: Arc::new(ItemCatalog::from_folder(Arc::clone(&index_folder))),
+            index_folder,
             users: users.collect(),
         })
     }

@@ -71,23 +71,24 @@ impl FormerBackups {
 mod tests {
     use super::*;
 
+    fn start(backups: &FormerBackups, place: Option<&str>) -> Option<String> {
+        backups.note_place(place.map(str::to_owned)).unwrap();
+        backups.find_advice()
+    }
+
     #[test]
     fn a_backup_that_was_left_counts_until_its_note_is_deleted() {
         let dir = tempfile::tempdir().unwrap();
         let backups = FormerBackups::new(dir.path());
-        let start = |place: Option<&str>| {
-            backups.note_place(place.map(str::to_owned)).unwrap();
-            backups.find_advice()
-        };
-        assert_eq!([start(None), start(Some("/mnt/a"))], [None, None]);
-        assert!(start(Some("s3://b/")).unwrap().contains("at /mnt/a keeps"));
-        assert!(start(Some("/mnt/a")).unwrap().contains("at s3://b/ keeps"));
-        assert!(start(None).unwrap().contains("s3://b/ and /mnt/a"));
+        assert_eq!([start(&backups, None), start(&backups, Some("/mnt/a"))], [None, None]);
+        assert!(start(&backups, Some("s3://b/")).unwrap().contains("at /mnt/a keeps"));
+        assert!(start(&backups, Some("/mnt/a")).unwrap().contains("at s3://b/ keeps"));
+        assert!(start(&backups, None).unwrap().contains("s3://b/ and /mnt/a"));
 
         std::fs::remove_file(dir.path().join(FORMER_FILE)).unwrap();
-        assert_eq!([start(None), start(Some("/mnt/c"))], [None, None]);
+        assert_eq!([start(&backups, None), start(&backups, Some("/mnt/c"))], [None, None]);
         crate::backup::mark_as_copy(dir.path()).unwrap();
-        assert_eq!(start(Some("/mnt/d")), None);
+        assert_eq!(start(&backups, Some("/mnt/d")), None);
         crate::backup::mark_as_original(dir.path(), 1).unwrap();
         assert!(backups.find_advice().unwrap().contains("at /mnt/c keeps"));
     }

@@ -192,12 +192,12 @@ async fn one_node_builds_and_the_others_fetch() {
     world.revive(node).await;
     until_merged(&world, node, &known).await;
     assert_eq!(did(&world, node), [1, 0, 0, 1]);
-    assert_eq!(fs::read_dir(world.generations(node)).unwrap().count(), 0, "nothing is kept of it");
+    assert_eq!(fs::read_dir(world.generations(node)).unwrap().count(), 1, "only its own is kept");
     finds_right(&world, node, &known);
 
     // The node also builds the index if no peer has the file.
     world.kill(node).await;
-    for other in &others {
+    for other in others.iter().chain([&node]) {
         forget(&world, other);
     }
     world.revive(node).await;

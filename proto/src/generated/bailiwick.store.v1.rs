@@ -1131,6 +1131,9 @@ pub struct StoredItem {
     /// The field `hidden` of the API. `hidden` above is the opposite of its `available`. From log version 17 on.
     #[prost(bool, tag = "24")]
     pub is_withheld: bool,
+    /// Only in the row of an item whose SKUs have rows of their own: the CRC-32 of those. From log version 17 on.
+    #[prost(fixed32, optional, tag = "25")]
+    pub sku_checksum: ::core::option::Option<u32>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct UsersCommand {

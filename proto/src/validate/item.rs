@@ -204,14 +204,14 @@ fn validate_attributes(path: &str, found: AttributeMap) -> ValidationResult<Attr
 }
 
 fn check_value(path: &str, value: AttributeRef<'_>) -> ValidationResult<()> {
-    let check_text = |text: &String| {
-        validate_optional_text(path, text.clone(), limits::ATTRIBUTE_BYTES_MAX).map(drop)
+    let check_text = |text: &str| {
+        validate_optional_text(path, text.to_owned(), limits::ATTRIBUTE_BYTES_MAX).map(drop)
     };
     match value {
         AttributeRef::Text(text) => check_text(text),
         AttributeRef::Texts(texts) => {
             check_len(path, texts.len(), limits::ATTRIBUTE_TEXTS_MAX)?;
-            texts.iter().try_for_each(check_text)
+            texts.iter().map(String::as_str).try_for_each(check_text)
         }
         AttributeRef::Number(number) if number.is_finite() => Ok(()),
         AttributeRef::Number(number) => Err(Failure::invalid_field(
@@ -249,7 +249,7 @@ fn validate_skus(
 impl ItemRecord {
     /// Returns a sentence on each value that is stored, but may not do what was meant.
     pub fn list_warnings(&self) -> impl Iterator<Item = String> {
-        let price = self.attributes.get("price").map(AttributeRef::Text);
+        let price = self.attributes.get("price").map(|text| AttributeRef::Text(text));
         let price = price.filter(|price| price.to_number().is_none()).map(|_| {
             "attributes.price is no number, so no range finds the item; write it like 1299.00"
                 .into()

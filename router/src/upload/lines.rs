@@ -165,12 +165,12 @@ mod tests {
     #[test]
     fn a_line_without_end_is_not_kept() {
         let mut lines = LineSplitter::default();
-        for _ in 0..100 {
+        for _ in 0..500 {
             lines.push(&Bytes::from(vec![b'x'; 10_000]));
             assert!(lines.partial_line.capacity() <= 2 * limits::ITEM_LINE_BYTES_MAX);
         }
         lines.push(&Bytes::from_static(b"\nok"));
-        assert_eq!(lines.next(), Some(UploadLine::TooLong(1_000_000)));
+        assert_eq!(lines.next(), Some(UploadLine::TooLong(5_000_000)));
         assert_eq!(lines.into_last_line(), Some(UploadLine::Whole(b"ok".to_vec())));
     }
 }

@@ -70,10 +70,10 @@ async fn put_items(
     let client = create_operator_client(cluster, routers)?;
     let to_proto = |item: &ItemMetadata| v1::Item {
         item: item.id.to_string(),
-        title: item.title.clone(),
-        creator: item.creator.clone(),
-        category: item.category.clone(),
-        language: item.language.clone(),
+        title: item.title.to_string(),
+        creator: item.creator.as_deref().map(str::to_owned),
+        category: item.category.to_vec(),
+        language: item.language.as_deref().map(str::to_owned),
         ..v1::Item::default()
     };
     let items: Vec<v1::Item> = split.items().iter().map(to_proto).collect();

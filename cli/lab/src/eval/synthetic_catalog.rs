@@ -50,7 +50,7 @@ impl<'a> SyntheticCatalog<'a> {
             (0..items).map(|item| build_item_metadata(model, item)).collect();
         let mut rows_by_creator = BTreeMap::new();
         for creator in item_metadata.iter().flatten().filter_map(|item| item.creator.clone()) {
-            *rows_by_creator.entry(creator).or_default() += 1;
+            *rows_by_creator.entry(creator.to_string()).or_default() += 1;
         }
         Self { item_metadata, rows_by_creator, model }
     }
@@ -103,9 +103,9 @@ fn build_item_metadata(model: &EmbeddingModel, number: usize) -> Option<ItemMeta
             .then(|| vector.map(|value| if *value < 0.0 { '-' } else { '+' }).collect::<String>())
     };
     Some(ItemMetadata {
-        origin,
+        origin: origin.map(Into::into),
         category: signs(CATEGORY_SIGNS).into_iter().collect(),
-        creator: signs(CREATOR_SIGNS),
+        creator: signs(CREATOR_SIGNS).map(Into::into),
         published: i64::try_from(number).ok().map(UnixMillis),
         ..ItemMetadata::new(id)
     })

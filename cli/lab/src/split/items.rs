@@ -72,9 +72,9 @@ fn describe_items(
             columns.map(|column| row.non_empty_text(column?).map(replace_control_chars));
         let categories = categories.iter().flat_map(|text| text.split('|'));
         item.category = categories.filter(|name| !name.is_empty()).map(str::to_owned).collect();
-        item.title = title.unwrap_or_default();
-        item.creator = creator;
-        item.language = language;
+        item.title = title.unwrap_or_default().into();
+        item.creator = creator.map(Into::into);
+        item.language = language.map(Into::into);
     }
     Ok(())
 }
@@ -90,14 +90,11 @@ mod tests {
         std::fs::create_dir(&split).unwrap();
         let write = |name: &str, text: &str| std::fs::write(split.join(name), text).unwrap();
         write("item_map.tsv.gz", "item\tmovieId\n0\t7\n1\t3\n");
-        assert_eq!(read_items(&split, 2).unwrap()[1].title, "");
+        assert!(read_items(&split, 2).unwrap()[1].title.is_empty());
 
         write("../movies.tsv.gz", "movieId\ttitle\tgenres\n3\tHeat\tCrime|Drama\n9\tUp\t\n");
         let heat = read_items(&split, 2).unwrap().remove(1);
-        assert_eq!(
-            (heat.title.as_str(), heat.category.join("+").as_str()),
-            ("Heat", "Crime+Drama")
-        );
+        assert_eq!((&*heat.title, heat.category.join("+").as_str()), ("Heat", "Crime+Drama"));
 
         write("items.tsv.gz", "item\tauthor\n1\tAnn Lee\n");
         assert_eq!(read_items(&split, 2).unwrap()[1].creator.as_deref(), Some("Ann Lee"));

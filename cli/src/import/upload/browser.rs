@@ -79,7 +79,7 @@ impl UploadBrowser {
     }
 }
 
-/// A part of a large file. A browser that changes it gains nothing: its rows pass the API with that person's token.
+/// A part of a large file.
 struct BrowserPart {
     browser: UploadBrowser,
     name: String,

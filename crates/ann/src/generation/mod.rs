@@ -74,7 +74,7 @@ impl FrozenIndex {
     /// Builds a generation. `input.nodes` refers to the nodes of `older`.
     pub(crate) fn build(
         space: &VectorSpace,
-        input: &BuildInput,
+        input: BuildInput,
         older: &Self,
         options: &IndexOptions,
     ) -> Result<Self, AnnError> {
@@ -90,6 +90,7 @@ impl FrozenIndex {
         }
         let vectors =
             Matrix::gather(&input.vectors, groups.iter().filter_map(|g| g.first()).copied());
+        drop(input.vectors);
         let among = || older.links_between_kept(&kept, options.links_max);
         let old_links =
             if rebuild { Vec::new() } else { build::run_in_thread_pool(options, among)? };
@@ -101,7 +102,7 @@ impl FrozenIndex {
             inner_product::add_product_links(vectors.view(), rows, &mut links, first, options)?;
         }
         let row = |at: &u32| input.rows.get(*at as usize).copied();
-        let rows = groups.iter().map(|group| group.iter().filter_map(row).collect()).collect();
+        let rows = groups.into_iter().map(|group| group.iter().filter_map(row).collect()).collect();
         let draft = GraphDraft { vectors, rows, links }.reorder_nodes();
         Self::from_draft(space, &draft, options.links_max, options.vector_precision)
     }

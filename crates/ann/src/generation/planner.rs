@@ -153,19 +153,20 @@ mod tests {
     #[test]
     fn few_matches_are_scanned_and_many_walked_to() {
         let model = CostModel { base: 800.0, per_ef: 25.0 };
-        let check = |matches, nodes, plan| {
+        for (matches, nodes, plan) in [
+            (0, 0, SearchPlan::Scan),
+            (300, 300, SearchPlan::Scan),
+            (200, 200_000, SearchPlan::Scan),
+            (2_000, 200_000, SearchPlan::Scan),
+            (200_000, 200_000, SearchPlan::PostFilter),
+            (100_000, 200_000, SearchPlan::PostFilter),
+            (5_000_000, 10_000_000, SearchPlan::PostFilter),
+            (300_000, 10_000_000, SearchPlan::TwoHop),
+            (10_000, 10_000_000, SearchPlan::Scan),
+        ] {
             let size = SearchSize { matches, nodes, ef: 40, has_second_start: false };
-            assert_eq!(model.choose_plan(size), plan);
-        };
-        check(0, 0, SearchPlan::Scan);
-        check(300, 300, SearchPlan::Scan);
-        check(200, 200_000, SearchPlan::Scan);
-        check(2_000, 200_000, SearchPlan::Scan);
-        check(200_000, 200_000, SearchPlan::PostFilter);
-        check(100_000, 200_000, SearchPlan::PostFilter);
-        check(5_000_000, 10_000_000, SearchPlan::PostFilter);
-        check(300_000, 10_000_000, SearchPlan::TwoHop);
-        check(10_000, 10_000_000, SearchPlan::Scan);
+            assert_eq!(model.choose_plan(size), plan, "{matches} of {nodes}");
+        }
         let wide =
             SearchSize { matches: 300_000, nodes: 10_000_000, ef: 100, has_second_start: true };
         assert_eq!(model.choose_plan(wide), SearchPlan::Scan);

@@ -5,17 +5,18 @@
 //! slot stay in the mutable segment, or move there. The index therefore has the same content as before, however old
 //! the file is.
 
-use std::collections::HashSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
+use crate::columns::ColumnStore;
 use crate::columns::attributes::Attributes;
 use crate::error::AnnError;
 use crate::generation::{BuildInput, FrozenIndex};
-use crate::index::live::{IndexGeneration, LiveIndex};
+use crate::index::live::{IndexGeneration, IndexSnapshot, LiveIndex};
 use crate::index::merge::{JournalGuard, MergeReport, collect_live_rows};
-use crate::index::segment::SegmentEntry;
+use crate::index::segment::{MutableSegment, SegmentEntry};
+use crate::memory::bitmap::Bitmap;
 use crate::space::{ROW_LIMIT, RowId};
 
 /// Marks a row that is not in the input.
@@ -70,6 +71,50 @@ impl LiveIndex {
         self.tuned_ef.store(ef, Ordering::Relaxed);
         Ok(report)
     }
+
+    /// Returns an index with only the frozen generation of this one, which was opened from a file. `rows` is as for
+    /// [`LiveIndex::import_generation`]. Nothing is compared, so the caller must then write each row that has changed.
+    ///
+    /// # Errors
+    /// [`AnnError::File`] if `rows` does not fit the file.
+    pub fn into_renumbered(self, rows: &[Option<RowId>]) -> Result<Self, AnnError> {
+        let space = self.space.clone();
+        let options = self.options.clone();
+        let ef = self.ef();
+        let frozen = renumber_rows(into_frozen_index(self)?, rows)?;
+        let frozen = FrozenIndex { columns: ColumnStore::empty(rows.len())?, ..frozen };
+        let segment = MutableSegment::new(space.dimensions);
+        let mut state = IndexSnapshot::new(IndexGeneration::new(frozen, 1), segment);
+        for (_, slot) in rows.iter().zip(0u32..).filter(|(row, _)| row.is_none()) {
+            state.generation.tombstones.mark_deleted(slot, 0);
+            state.live_len -= 1;
+        }
+        let index = Self::from_snapshot(space, options, state);
+        index.tuned_ef.store(ef, Ordering::Relaxed);
+        Ok(index)
+    }
+
+    /// Reads the frozen generation from now on where `saved` has it, which is the mapped file of this very generation.
+    /// That frees the generation's memory, and changes no answer.
+    ///
+    /// # Errors
+    /// [`AnnError::MergeInProgress`] if a merge is running. [`AnnError::File`] if the file has other rows.
+    pub fn switch_to_saved(&self, saved: Self) -> Result<(), AnnError> {
+        let _one_at_a_time = self.lock_merge()?;
+        let frozen = into_frozen_index(saved)?;
+        // This reference keeps the old tables alive, so that no request has to free them.
+        let old = Arc::clone(&self.state.load().generation);
+        if frozen.row_map.rows() != old.frozen.row_map.rows() {
+            return Err(row_mapping_error("it is of another generation"));
+        }
+
+        let _writer = self.lock_writer();
+        let tombstones = old.tombstones.clone();
+        let generation = Arc::new(IndexGeneration { frozen, tombstones, number: old.number });
+        let state = IndexSnapshot { generation, ..IndexSnapshot::clone(&self.state.load()) };
+        self.state.store(Arc::new(state));
+        Ok(())
+    }
 }
 
 fn row_mapping_error(why: &str) -> AnnError {
@@ -89,11 +134,11 @@ fn renumber_rows(frozen: FrozenIndex, rows: &[Option<RowId>]) -> Result<FrozenIn
     if rows.len() != frozen.row_map.len() {
         return Err(row_mapping_error("its note does not match its rows"));
     }
-    let mut taken = HashSet::with_capacity(rows.len());
-    if !rows.iter().flatten().all(|&row| row < ROW_LIMIT && taken.insert(row)) {
+    let taken: Bitmap = rows.iter().flatten().copied().filter(|row| *row < ROW_LIMIT).collect();
+    if taken.len() != rows.iter().flatten().count() {
         return Err(row_mapping_error("its note names a row twice"));
     }
-    let mut free = (0..ROW_LIMIT).filter(|row| !taken.contains(row));
+    let mut free = (0..ROW_LIMIT).filter(|row| !taken.contains(*row));
     let mut number = |row: &Option<RowId>| row.or_else(|| free.next());
     let numbers: Option<Vec<RowId>> = rows.iter().map(&mut number).collect();
     let numbers = numbers.ok_or_else(|| row_mapping_error("it has too many rows"))?;

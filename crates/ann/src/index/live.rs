@@ -1,6 +1,5 @@
 //! The index that a node holds. It reads a frozen generation and a mutable segment as one index.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 
@@ -58,8 +57,6 @@ pub(crate) struct IndexGeneration {
 /// The state that only writers need.
 #[derive(Debug, Default)]
 pub(crate) struct WriterState {
-    /// The position of each row's vector in the segment.
-    pub(crate) segment_positions: HashMap<RowId, usize>,
     /// Rows that were written since the running merge read them. The merge has outdated versions of them.
     pub(crate) journal: Option<Vec<RowId>>,
 }
@@ -78,8 +75,8 @@ impl IndexGeneration {
     /// Returns whether a slot is live, and the filter accepts its row.
     #[inline(always)]
     fn accepts_slot(&self, slot: u32, sequence: SequenceNumber, filter: Filter<'_>) -> bool {
-        self.is_live_at(slot, sequence)
-            && self.frozen.row_map.row_of_slot(slot).is_some_and(|row| filter.accepts(row, None))
+        self.frozen.row_map.row_of_slot(slot).is_some_and(|row| filter.accepts(row, None))
+            && self.is_live_at(slot, sequence)
     }
 }
 
@@ -96,9 +93,9 @@ impl IndexSnapshot {
     }
 
     /// Marks the row's present vector as deleted by write number `self.sequence`. Returns false if there is none.
-    fn tombstone_previous(&mut self, row: RowId, writer: &mut WriterState) -> bool {
+    fn tombstone_previous(&mut self, row: RowId) -> bool {
         let previous = self.sequence - 1;
-        let fresh = writer.segment_positions.remove(&row).and_then(|at| self.segment.tombstone(at));
+        let fresh = self.segment.find_live(row, previous).map(|(tombstone, _)| tombstone);
         let slot = self
             .generation
             .frozen
@@ -216,13 +213,11 @@ impl LiveIndex {
         options: IndexOptions,
         state: IndexSnapshot,
     ) -> Self {
-        let segment_positions =
-            state.segment.live_entries(0, state.sequence).map(|e| e.row).zip(0..).collect();
         Self {
             space,
             options,
             state: ArcSwap::from_pointee(state),
-            writer: Mutex::new(WriterState { segment_positions, journal: None }),
+            writer: Mutex::default(),
             merge_lock: Mutex::new(()),
             tuned_ef: AtomicUsize::new(0),
         }
@@ -334,10 +329,9 @@ impl LiveIndex {
         if let Some(schema) = schema.flatten() {
             next.schema = Arc::new(schema);
         }
-        next.tombstone_previous(row, &mut writer);
+        next.tombstone_previous(row);
         next.segment = state.segment.with_entry(row, &vector, attributes);
         next.live_len += 1;
-        writer.segment_positions.insert(row, pending);
         writer.record_write(row);
         self.state.store(Arc::new(next));
         Ok(())
@@ -351,7 +345,7 @@ impl LiveIndex {
             sequence: state.sequence.saturating_add(1),
             ..IndexSnapshot::clone(&state)
         };
-        let found = next.tombstone_previous(row, &mut writer);
+        let found = next.tombstone_previous(row);
         if found {
             writer.record_write(row);
             self.state.store(Arc::new(next));

@@ -8,7 +8,7 @@ use parking_lot::MutexGuard;
 
 use crate::error::AnnError;
 use crate::generation::{BuildInput, FrozenIndex};
-use crate::index::live::{IndexGeneration, IndexSnapshot, LiveIndex, WriterState};
+use crate::index::live::{IndexGeneration, IndexSnapshot, LiveIndex};
 use crate::index::segment::{MutableSegment, SegmentEntry};
 use crate::memory::matrix::Matrix;
 use crate::space::RowId;
@@ -77,15 +77,12 @@ impl LiveIndex {
         let (journal, state) = JournalGuard::start(self);
         let input = collect_live_rows(&state, self.space.dimensions);
         let older = &state.generation.frozen;
-        let frozen = FrozenIndex::build(&self.space, &input, older, &self.options)?;
+        let rows = input.rows.len();
+        let frozen = FrozenIndex::build(&self.space, input, older, &self.options)?;
         let columns = state.build_columns(&frozen.row_map)?;
         let frozen = FrozenIndex { columns, ..frozen };
         let generation = IndexGeneration::new(frozen, state.generation.number + 1);
-        let report = MergeReport {
-            generation: generation.number,
-            rows: input.rows.len(),
-            duration: began.elapsed(),
-        };
+        let report = MergeReport { generation: generation.number, rows, duration: began.elapsed() };
         self.install_generation(generation, &[], state.segment.len());
         drop(journal);
         Ok(report)
@@ -111,11 +108,10 @@ impl LiveIndex {
             let slot = generation.frozen.row_map.slot_of_row(row);
             _ = slot.is_some_and(|slot| generation.tombstones.mark_deleted(slot, 0));
         }
-        let carried = || carried.iter().filter(|entry| !written.contains(&entry.row)).copied();
-        let left = || carried().chain(state.segment.live_entries(taken, state.sequence));
-        let segment = MutableSegment::from_entries(self.space.dimensions, left());
-        let segment_positions = left().map(|entry| entry.row).zip(0..).collect();
-        *writer = WriterState { segment_positions, journal: None };
+        let carried = carried.iter().filter(|entry| !written.contains(&entry.row)).copied();
+        let left = carried.chain(state.segment.live_entries(taken, state.sequence));
+        let segment = MutableSegment::from_entries(self.space.dimensions, left);
+        writer.journal = None;
         // Sequence numbers start again with the new tombstones, so they never run out.
         let next = IndexSnapshot {
             generation: Arc::new(generation),

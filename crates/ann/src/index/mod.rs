@@ -10,3 +10,4 @@ pub(crate) mod request;
 pub(crate) mod segment;
 pub(crate) mod tombstones;
 pub(crate) mod tune;
+pub(crate) mod vectors;

@@ -12,6 +12,9 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
+use foldhash::HashMap;
+use parking_lot::RwLock;
+
 use crate::columns::attributes::Attributes;
 use crate::memory::matrix::Matrix;
 use crate::quantized::LINE;
@@ -132,6 +135,8 @@ pub(crate) struct MutableSegment {
     chunk_len: usize,
     full_chunks: Arc<Vec<Arc<SegmentChunk>>>,
     last_chunk: Arc<SegmentChunk>,
+    /// The number of each row's latest vector. Later segments share the map, so it may be ahead of this one.
+    positions: Arc<RwLock<HashMap<RowId, usize>>>,
 }
 
 /// A live vector of a segment.
@@ -157,6 +162,7 @@ impl MutableSegment {
             chunk_len,
             full_chunks: Arc::default(),
             last_chunk: Arc::new(SegmentChunk::new(dimensions, 0)),
+            positions: Arc::default(),
         }
     }
 
@@ -165,17 +171,18 @@ impl MutableSegment {
         dimensions: usize,
         entries: impl Iterator<Item = SegmentEntry<'a>>,
     ) -> Self {
-        let Self { chunk_len, .. } = Self::new(dimensions);
+        let Self { chunk_len, positions, .. } = Self::new(dimensions);
         let mut chunks: Vec<Arc<SegmentChunk>> = Vec::new();
         let mut last = SegmentChunk::new(dimensions, 0);
-        for entry in entries {
+        for (position, entry) in entries.enumerate() {
+            positions.write().insert(entry.row, position);
             last.push(entry.row, entry.vector, entry.attributes.cloned());
             if last.rows.len() == chunk_len {
                 let full = std::mem::replace(&mut last, SegmentChunk::new(dimensions, 0));
                 chunks.push(Arc::new(full));
             }
         }
-        Self { chunk_len, full_chunks: Arc::new(chunks), last_chunk: Arc::new(last) }
+        Self { chunk_len, full_chunks: Arc::new(chunks), last_chunk: Arc::new(last), positions }
     }
 
     /// Returns the number of vectors, including dead ones.
@@ -190,34 +197,22 @@ impl MutableSegment {
         vector: &[f32],
         attributes: Option<Arc<Attributes>>,
     ) -> Self {
+        self.positions.write().insert(row, self.len());
         let mut last = self.last_chunk.with_room(vector.len());
         last.push(row, vector, attributes);
         if last.rows.len() < self.chunk_len {
-            return Self {
-                full_chunks: Arc::clone(&self.full_chunks),
-                last_chunk: Arc::new(last),
-                ..*self
-            };
+            return Self { last_chunk: Arc::new(last), ..self.clone() };
         }
         let mut full = Vec::clone(&self.full_chunks);
         full.push(Arc::new(last));
         Self {
             full_chunks: Arc::new(full),
             last_chunk: Arc::new(SegmentChunk::new(vector.len(), 0)),
-            ..*self
+            ..self.clone()
         }
     }
 
-    /// The tombstone of vector number `at`.
-    pub(crate) fn tombstone(&self, at: usize) -> Option<&Tombstone> {
-        self.full_chunks
-            .get(at / self.chunk_len)
-            .unwrap_or(&self.last_chunk)
-            .tombstones
-            .get(at % self.chunk_len)
-    }
-
-    fn chunks(&self) -> impl DoubleEndedIterator<Item = &SegmentChunk> {
+    fn chunks(&self) -> impl Iterator<Item = &SegmentChunk> {
         self.full_chunks.iter().chain(std::iter::once(&self.last_chunk)).map(Arc::as_ref)
     }
 
@@ -238,14 +233,24 @@ impl MutableSegment {
         row: RowId,
         sequence: SequenceNumber,
     ) -> Option<SegmentEntry<'_>> {
-        self.chunks().rev().find_map(|chunk| {
-            let mut entries =
-                chunk.rows.iter().zip(0..).filter(|(r, _)| **r == row).map(|(_, at)| at);
-            let live = |at: &usize| {
-                chunk.tombstones.get(*at).is_some_and(|tombstone| tombstone.is_live_at(sequence))
-            };
-            entries.find(live).map(|at| chunk.entry_at(row, at))
-        })
+        self.find_live(row, sequence).map(|(_, entry)| entry)
+    }
+
+    /// The tombstone and the entry of a row's live vector.
+    pub(crate) fn find_live(
+        &self,
+        row: RowId,
+        sequence: SequenceNumber,
+    ) -> Option<(&Tombstone, SegmentEntry<'_>)> {
+        let position = *self.positions.read().get(&row)?;
+        if position >= self.len() {
+            let mut entries = self.chunks().flat_map(SegmentChunk::entries);
+            return entries.find(|(mark, entry)| entry.row == row && mark.is_live_at(sequence));
+        }
+        let chunk = self.full_chunks.get(position / self.chunk_len).unwrap_or(&self.last_chunk);
+        let at = position % self.chunk_len;
+        let tombstone = chunk.tombstones.get(at)?;
+        tombstone.is_live_at(sequence).then(|| (tombstone, chunk.entry_at(row, at)))
     }
 
     /// Finds the best `k` live vectors whose rows and attributes `accepts` allows. They have exact scores but no
@@ -288,9 +293,7 @@ impl SegmentChunk {
         copy.rows.extend_from_slice(&self.rows);
         copy.tombstones.extend_from_slice(&self.tombstones);
         copy.attributes.extend_from_slice(&self.attributes);
-        for vector in self.vectors.iter() {
-            copy.vectors.push(vector);
-        }
+        copy.vectors.append(&self.vectors);
         copy.codes.extend_from_slice(&self.codes);
         copy.bounded_codes.extend_from_slice(&self.bounded_codes);
         copy.bounds = self.bounds;

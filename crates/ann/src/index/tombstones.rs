@@ -49,6 +49,16 @@ impl Tombstones {
     }
 }
 
+impl Clone for Tombstones {
+    fn clone(&self) -> Self {
+        let words = self.deleted_bits.iter().map(|word| word.load(Ordering::Relaxed));
+        Self {
+            deleted_bits: words.map(AtomicU64::new).collect(),
+            tombstones: self.tombstones.clone(),
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

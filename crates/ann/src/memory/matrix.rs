@@ -76,6 +76,11 @@ impl Matrix {
         self.values.extend_from_slice(row);
     }
 
+    /// Adds all rows of another matrix of this width.
+    pub(crate) fn append(&mut self, other: &Self) {
+        self.values.extend_from_slice(&other.values);
+    }
+
     /// Returns a matrix with copies of some rows.
     pub(crate) fn gather(from: &Self, rows: impl Iterator<Item = u32>) -> Self {
         let mut some = Self::with_capacity(from.width, rows.size_hint().0);

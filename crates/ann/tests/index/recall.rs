@@ -290,32 +290,31 @@ fn a_search_is_as_wide_as_its_query_and_its_filter_need() {
     let (index, all) = build_clusters();
     let far_half: Bitmap =
         (0..).zip(&all).filter(|(_, own)| own[0] < 0.0).map(|(row, _)| row).collect();
-    // Returns the recall, and the mean number of comparisons.
-    let measure = |queries: &[Vec<f32>], filter| {
-        let mut found = 0;
-        let mut compared = 0;
-        for query in queries {
-            let request =
-                SearchRequest { query, k: 100, ef: 160, filter, budget: None, plan: None };
-            let exact =
-                index.search_with(&SearchRequest { plan: Some(SearchPlan::Scan), ..request });
-            let response = index.search_with(&request).unwrap();
-            found +=
-                exact.unwrap().hits[..20].iter().filter(|hit| response.hits.contains(hit)).count();
-            compared += response.compared;
-        }
-        (found as f64 / (20 * queries.len()) as f64, compared / queries.len())
-    };
 
     let items: Vec<_> = all.iter().filter(|own| own[0] > 0.3).take(50).cloned().collect();
     let mean =
         |three: &[Vec<f32>]| (0..WIDTH).map(|at| three.iter().map(|own| own[at]).sum()).collect();
     let tastes: Vec<Vec<f32>> = all.chunks(3).take(50).map(mean).collect();
-    let (item_recall, item_cost) = measure(&items, Filter::All);
-    let (taste_recall, taste_cost) = measure(&tastes, Filter::All);
+    let (item_recall, item_cost) = measure_search(&index, &items, Filter::All);
+    let (taste_recall, taste_cost) = measure_search(&index, &tastes, Filter::All);
     assert!(item_recall >= 0.99 && taste_recall >= 0.95, "{item_recall} {taste_recall}");
     assert!(2 * item_cost < taste_cost && taste_cost < all.len() / 8, "{item_cost} {taste_cost}");
 
-    let (recall, cost) = measure(&items, Filter::RowsWhere(&far_half, &|row| row % 10 != 0));
+    let (recall, cost) =
+        measure_search(&index, &items, Filter::RowsWhere(&far_half, &|row| row % 10 != 0));
     assert!(recall >= 0.95 && cost < 2 * far_half.len(), "{recall} {cost}");
+}
+
+/// Returns the recall, and the mean number of comparisons.
+fn measure_search(index: &LiveIndex, queries: &[Vec<f32>], filter: Filter<'_>) -> (f64, usize) {
+    let mut found = 0;
+    let mut compared = 0;
+    for query in queries {
+        let request = SearchRequest { query, k: 100, ef: 160, filter, budget: None, plan: None };
+        let exact = index.search_with(&SearchRequest { plan: Some(SearchPlan::Scan), ..request });
+        let response = index.search_with(&request).unwrap();
+        found += exact.unwrap().hits[..20].iter().filter(|hit| response.hits.contains(hit)).count();
+        compared += response.compared;
+    }
+    (found as f64 / (20 * queries.len()) as f64, compared / queries.len())
 }

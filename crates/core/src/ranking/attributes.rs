@@ -17,7 +17,7 @@ pub enum AttributeValue {
 /// The value of an attribute or of a field, as a filter reads it.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum AttributeRef<'a> {
-    Text(&'a String),
+    Text(&'a str),
     /// A finite number.
     Number(f64),
     /// A list of texts.
@@ -49,12 +49,12 @@ impl<'a> AttributeRef<'a> {
 
     /// Returns the texts that `any`, `all` and `not` compare. The number 42 has the text `42`.
     pub fn texts(self) -> impl Iterator<Item = Cow<'a, str>> {
-        let (texts, number) = match self {
-            Self::Text(text) => (std::slice::from_ref(text), None),
+        let (texts, single) = match self {
+            Self::Text(text) => (&[][..], Some(Cow::Borrowed(text))),
             Self::Number(number) => (&[][..], Some(number.to_string().into())),
             Self::Texts(texts) => (texts, None),
         };
-        texts.iter().map(|text| Cow::Borrowed(text.as_str())).chain(number)
+        texts.iter().map(|text| Cow::Borrowed(text.as_str())).chain(single)
     }
 }
 
@@ -74,21 +74,21 @@ impl ItemMetadata {
     pub fn find_value(&self, name: &str) -> Option<AttributeRef<'_>> {
         match name {
             "category" => Some(AttributeRef::Texts(&self.category)),
-            "creator" => self.creator.as_ref().map(AttributeRef::Text),
-            "language" => self.language.as_ref().map(AttributeRef::Text),
+            "creator" => self.creator.as_deref().map(AttributeRef::Text),
+            "language" => self.language.as_deref().map(AttributeRef::Text),
             _ => self.find_attribute(name),
         }
     }
 
     /// Returns the value of an attribute.
     pub fn find_attribute(&self, name: &str) -> Option<AttributeRef<'_>> {
-        let place = self.attributes.binary_search_by(|(own, _)| own.as_str().cmp(name)).ok()?;
+        let place = self.attributes.binary_search_by(|(own, _)| (**own).cmp(name)).ok()?;
         self.attributes.get(place).map(|(_, value)| value.borrowed())
     }
 
     /// Returns all values that filters read, each with its name.
     pub fn list_values(&self) -> impl Iterator<Item = (&str, AttributeRef<'_>)> {
-        let names = self.attributes.iter().map(|(name, _)| name.as_str());
+        let names = self.attributes.iter().map(|(name, _)| &**name);
         let names = names.filter(|name| !Self::FIELD_NAMES.contains(name)).chain(Self::FIELD_NAMES);
         names.filter_map(|name| Some((name, self.find_filtered_value(name)?)))
     }

@@ -1,5 +1,7 @@
 //! The item data that ranking reads.
 
+use std::sync::Arc;
+
 use super::AttributeValue;
 use crate::ids::{ItemId, Jurisdiction, UnixMillis};
 
@@ -10,28 +12,30 @@ use crate::ids::{ItemId, Jurisdiction, UnixMillis};
 pub type ItemIndex = u32;
 
 /// The attributes of an item that filters, constraints and explanations read.
+///
+/// A catalog has millions of these. So their lists have no spare room, and items share the names that they have in common.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ItemMetadata {
     /// The item's id.
     pub id: ItemId,
     /// The title that users see.
-    pub title: String,
+    pub title: Box<str>,
     /// A text about the item, which may be empty.
-    pub description: String,
+    pub description: Box<str>,
     /// The attributes, sorted by name.
-    pub attributes: Vec<(String, AttributeValue)>,
+    pub attributes: Box<[(Arc<str>, AttributeValue)]>,
     /// The attributes in which the item's SKUs in stock differ, each with the value of every such SKU.
-    pub sku_attributes: Vec<(String, Vec<Option<AttributeValue>>)>,
+    pub sku_attributes: Box<[(String, Vec<Option<AttributeValue>>)]>,
     /// The categories, as the catalog spells them.
-    pub category: Vec<String>,
+    pub category: Arc<[String]>,
     /// The categories with the starts and levels of their paths. It is empty if none is a path.
-    pub expanded_categories: Vec<String>,
+    pub expanded_categories: Arc<[String]>,
     /// The language, if known.
-    pub language: Option<String>,
+    pub language: Option<Arc<str>>,
     /// The creator, if known.
-    pub creator: Option<String>,
+    pub creator: Option<Arc<str>>,
     /// The jurisdiction that the item comes from, such as `US` or `EU-FR`.
-    pub origin: Option<String>,
+    pub origin: Option<Arc<str>>,
     /// The time of publication, if known.
     pub published: Option<UnixMillis>,
     /// The time at which the item first came into the catalog, if known.
@@ -66,15 +70,15 @@ impl ItemMetadata {
     pub const DRAFT_DATE: UnixMillis = UnixMillis(253_370_764_800_000);
 
     /// Returns an available item without any other attributes.
-    pub const fn new(id: ItemId) -> Self {
+    pub fn new(id: ItemId) -> Self {
         Self {
             id,
-            title: String::new(),
-            description: String::new(),
-            attributes: Vec::new(),
-            sku_attributes: Vec::new(),
-            category: Vec::new(),
-            expanded_categories: Vec::new(),
+            title: Box::default(),
+            description: Box::default(),
+            attributes: Box::default(),
+            sku_attributes: Box::default(),
+            category: Arc::default(),
+            expanded_categories: Arc::default(),
             language: None,
             creator: None,
             origin: None,

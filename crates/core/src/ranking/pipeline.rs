@@ -218,7 +218,16 @@ impl RankingContext<'_> {
             passing_items: None,
             groups: self.groups,
         };
-        let source_errors = search.run(&sources, &mut candidates);
+        // Diversity and objectives may need items that are unlike those of the other sources.
+        let RankingRequest { constraints, objectives, .. } = self.request;
+        let needs_variety = constraints.diversity > 0.0
+            || objectives.has_weights()
+            || objectives.has_creator_limit();
+        let source_errors = if needs_variety {
+            search.run(&sources, &mut candidates)
+        } else {
+            search.run_until_filled(&sources, &mut candidates)
+        };
 
         self.backfill_origin_quotas(&sources, &mut candidates);
         candidates.retain(|(index, _)| !self.later_pins.contains(index));
@@ -498,6 +507,27 @@ impl CandidateSearch<'_> {
         for &source in sources {
             if let Err(error) = self.query_source(source, candidates) {
                 source_errors.push(error);
+            }
+        }
+        source_errors
+    }
+
+    /// Does the same, but asks the sources that only fill a slate last, and only if no other one has found enough.
+    fn run_until_filled(
+        mut self,
+        sources: &[&dyn CandidateSource],
+        candidates: &mut FoundItems,
+    ) -> Vec<SourceError> {
+        let mut source_errors = Vec::new();
+        let mut is_filled = false;
+        for &source in sources.iter().filter(|source| !source.only_fills()) {
+            let before = candidates.len();
+            source_errors.extend(self.query_source(source, candidates).err());
+            is_filled |= candidates.len() - before >= self.count;
+        }
+        if !is_filled {
+            for &source in sources.iter().filter(|source| source.only_fills()) {
+                source_errors.extend(self.query_source(source, candidates).err());
             }
         }
         source_errors

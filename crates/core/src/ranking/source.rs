@@ -76,6 +76,11 @@ pub trait CandidateSource {
         false
     }
 
+    /// Returns whether the source's items only fill a slate for which the others find too few.
+    fn only_fills(&self) -> bool {
+        false
+    }
+
     /// Returns whether the source has no say in which items are shown, and only changes their order.
     fn only_reorders(&self) -> bool {
         false

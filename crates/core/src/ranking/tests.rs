@@ -37,7 +37,7 @@ impl Few {
 
     fn from(mut self, origins: &[usize]) -> Self {
         for ((metadata, _), origin) in self.items.iter_mut().zip(origins) {
-            metadata.origin = Some(ORIGINS[*origin].to_owned());
+            metadata.origin = Some(ORIGINS[*origin].into());
         }
         self
     }
@@ -229,7 +229,7 @@ fn a_wish_is_one_value_of_each_list() {
             AttributeCondition::from_any("language", vec!["de".into()]),
         ],
     };
-    let drama = |item: &mut ItemMetadata| item.category = vec!["Drama".into(), "War".into()];
+    let drama = |item: &mut ItemMetadata| item.category = ["Drama".into(), "War".into()].into();
     check(&wish, drama, false);
     let german = |item: &mut ItemMetadata| {
         drama(item);

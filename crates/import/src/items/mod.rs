@@ -273,6 +273,11 @@ impl ItemFile {
         &self.restricted_ids
     }
 
+    /// Returns those of [`Self::restricted_ids`] that are private beyond doubt.
+    pub fn list_private_ids(&self) -> impl Iterator<Item = &String> {
+        self.restricted_ids.iter().filter(|id| self.find_doubt(id).is_none())
+    }
+
     /// Returns whether the last row is incomplete, as in a file that was cut.
     pub fn has_broken_end(&self) -> bool {
         self.has_broken_end

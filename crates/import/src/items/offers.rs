@@ -9,7 +9,7 @@ use crate::RowReport;
 use crate::formats::{LIST_SEPARATOR, RowCells};
 use crate::values::text::to_plain_text;
 
-/// Of a product with more SKUs, only the stock of each is kept. Their attributes would not fit into one item.
+/// Of a product with more SKUs, only the stock of each is kept. Their attributes might not fit into one item.
 const DESCRIBED_SKUS_MAX: usize = 250;
 
 /// Returns the values of the offers' options, each once. Shopify gives a product without any the option `Title`.

@@ -18,6 +18,11 @@ impl VariantIndex {
         self.aliases.is_empty() && self.ambiguous_skus.is_empty()
     }
 
+    /// Returns each further id that is no item's own, with its item.
+    pub fn list_aliases(&self) -> impl Iterator<Item = (&String, &String)> {
+        self.aliases.iter()
+    }
+
     /// Returns the item that an id stands for. `is_sku` says that the id is known to be a SKU.
     pub fn find_item(&self, id: &str, is_sku: bool) -> Option<&str> {
         if is_sku && let Some(item) = self.ambiguous_skus.get(id) {

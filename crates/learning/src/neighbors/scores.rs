@@ -3,8 +3,7 @@
 use crate::ItemNeighbors;
 use crate::math::select::{BestItems, select_shown};
 
-/// The entries that a new table has room for: if their number is unknown, and at most.
-const USUAL_CAPACITY: usize = 512;
+/// The most entries that a new table has room for.
 const FIRST_CAPACITY_MAX: usize = 2048;
 /// The factor by which a table grows once half of its slots are taken.
 const GROWTH_FACTOR: usize = 4;
@@ -31,10 +30,6 @@ struct ScoreEntry {
 }
 
 impl NeighborScores {
-    pub(crate) fn new(item_count: usize) -> Self {
-        Self::with_capacity(item_count, USUAL_CAPACITY)
-    }
-
     /// Creates scores with room for the items of `share_count` shares.
     pub(crate) fn with_capacity(item_count: usize, share_count: usize) -> Self {
         let capacity = share_count.min(item_count).clamp(1, FIRST_CAPACITY_MAX);
@@ -188,7 +183,7 @@ mod tests {
     #[test]
     fn the_size_of_the_catalog_changes_no_sum_and_a_large_one_takes_no_more_room() {
         let [small, growing, large] = [4000, 60_000, 10_000_000].map(|item_count| {
-            let mut scores = NeighborScores::new(item_count);
+            let mut scores = NeighborScores::with_capacity(item_count, 512);
             for by in 0..9000 {
                 scores.add_share(by * 7 % 4000, (by % 11) as f32, by);
             }

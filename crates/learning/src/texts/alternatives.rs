@@ -4,7 +4,7 @@
 //! Rocchio's pseudo-relevance feedback.
 
 use super::features::FeatureKind;
-use super::titles::{TitleIndex, WordPart, list_parts, visit_parts};
+use super::titles::{TITLE_BYTES_MAX, TitleIndex, WordPart, list_parts, visit_parts};
 use super::{TextIndex, TextScores};
 use crate::NeighborScores;
 use crate::math::select::{select_best, select_shown};
@@ -18,6 +18,8 @@ const SHARED_PARTS_MIN: usize = 3;
 /// The number of nearest titles that lend their parts, and their weight together beside the seed's 1.
 const FEEDBACK_TITLES: usize = 10;
 const FEEDBACK_WEIGHT: f32 = 3.0;
+/// The words of a set with one bit for each part of those titles. A title has no more parts than bytes.
+const PART_SET_WORDS: usize = ((FEEDBACK_TITLES + 1) * TITLE_BYTES_MAX).div_ceil(64);
 /// The least similarity that scores 1, as a share of the seed's similarity to itself.
 const SIMILARITY_SHARE_MIN: f32 = 0.25;
 /// The share of the title's parts in a score, if the seed has only a title and if it has other texts.
@@ -79,7 +81,7 @@ impl TextIndex {
             self.items.get(item as usize).into_iter().flat_map(|own| own.list_weighted());
         features
             .filter(|own| !own.is_of(FeatureKind::TitleWord) && !own.is_of(FeatureKind::Year))
-            .any(|own| self.items_of(*own).len() > 1 && self.is_telling(*own))
+            .any(|own| self.items_of(own).len() > 1 && self.is_telling(own))
     }
 
     /// Returns the items that share most of the seed's rare parts. It reads whole lists, so no item's number matters.
@@ -88,7 +90,8 @@ impl TextIndex {
         let parts = list_parts(titles.title_of(seed));
         let mut lists: Vec<_> = parts.into_iter().map(|part| titles.items_of(part)).collect();
         lists.sort_by_key(|items| items.len());
-        let mut sums = NeighborScores::new(self.items.len());
+        let share_count = lists.iter().map(|items| items.len()).sum();
+        let mut sums = NeighborScores::with_capacity(self.items.len(), share_count);
         let mut read_count = 0;
         for items in lists {
             read_count += items.len();
@@ -232,26 +235,30 @@ impl<'a> PartWeights<'a> {
         Self { titles, weights, starts }
     }
 
+    /// Returns the place of a part in `weights`, and its weight.
     #[inline]
-    fn find_weight(&self, part: WordPart) -> Option<f32> {
+    fn find_weight(&self, part: WordPart) -> Option<(usize, f32)> {
         let &[start, end] = self.starts.get(usize::from(part.to_bucket())..)?.first_chunk()?;
         let bucket = self.weights.get(usize::from(start)..usize::from(end))?;
-        bucket.iter().find(|(own, _)| *own == part).map(|(_, weight)| *weight)
+        let mut places = bucket.iter().zip(usize::from(start)..);
+        places.find(|((own, _), _)| *own == part).map(|((_, weight), place)| (place, *weight))
     }
 
     /// Returns the similarity of an item's title, if it shares enough parts.
     fn measure(&self, item: u32) -> Option<f32> {
-        let title = self.titles.title_of(item);
-        let mut shared = Vec::with_capacity(title.len());
+        let mut shared = [0_u64; PART_SET_WORDS];
+        let mut shared_count = 0;
         let mut sum = 0.0;
-        visit_parts(title, |part| {
-            if let Some(weight) = self.find_weight(part)
-                && !shared.contains(&part)
+        visit_parts(self.titles.title_of(item), |part| {
+            if let Some((place, weight)) = self.find_weight(part)
+                && let Some(word) = shared.get_mut(place / 64)
+                && *word >> (place % 64) & 1 == 0
             {
-                shared.push(part);
+                *word |= 1 << (place % 64);
+                shared_count += 1;
                 sum += weight;
             }
         });
-        (shared.len() >= SHARED_PARTS_MIN).then(|| sum * self.titles.scale_of(item))
+        (shared_count >= SHARED_PARTS_MIN).then(|| sum * self.titles.scale_of(item))
     }
 }

@@ -1,12 +1,15 @@
 //! The features of an item: hashes of its creator, categories, year, type and words.
 
-use std::collections::HashSet;
+use std::hash::{BuildHasher as _, Hash as _, Hasher as _};
 use std::num::NonZeroU64;
 
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::ranking::ItemMetadata;
 use bailiwick_core::rng::{CounterRng, hash_text};
+use foldhash::HashSet;
+use foldhash::quality::FixedState;
 
+use super::lists::CowList;
 use super::words::{find_head_word, fold_text, fold_word, is_long, list_short_terms, list_terms};
 
 pub(super) const TYPE: &str = "type";
@@ -14,6 +17,7 @@ pub(super) const TAGS: &str = "tags";
 /// The first words of tags and description that count for similarity, and all that a query finds.
 const DESCRIBING_WORDS_MAX: usize = 24;
 const MENTIONED_WORDS_MAX: usize = 150;
+const USUAL_FEATURE_COUNT: usize = 32;
 
 /// The place where a feature was found. Stored hashes of kinds contain these numbers, so a new one comes last.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,6 +55,10 @@ impl TextFeature {
         Self(self.0 & !15 | kind as u64)
     }
 
+    pub(super) fn from_bits(bits: u64) -> Self {
+        Self(bits)
+    }
+
     pub(super) fn to_bits(self) -> u64 {
         self.0
     }
@@ -71,10 +79,10 @@ impl TextFeature {
 }
 
 /// The features of one item.
-#[derive(Debug, Clone, Default, PartialEq)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct ItemFeatures {
     /// The features, ascending.
-    pub(super) features: Box<[TextFeature]>,
+    pub(super) feature_bits: CowList<u64>,
     /// The factor of the item's similarities.
     pub(super) scale: f32,
     /// The hash of the head word with its accents. Orders are counted under it, so no rule of folding may change it.
@@ -85,12 +93,12 @@ impl ItemFeatures {
     pub(super) fn from_metadata(item: &ItemMetadata, folded_title: &str) -> Self {
         use FeatureKind as Kind;
         let list_texts = |name| item.find_attribute(name).into_iter().flat_map(|own| own.texts());
-        let mut features = Vec::new();
+        let mut features = Vec::with_capacity(USUAL_FEATURE_COUNT);
         let mut add = |kind, text: &str| features.push(TextFeature::new(kind, text));
         if let Some(name) = &item.creator {
             add(Kind::Creator, &name.to_lowercase());
         }
-        for name in &item.category {
+        for name in item.category.iter() {
             add(Kind::Category, name);
         }
         for name in list_texts(TYPE) {
@@ -109,15 +117,14 @@ impl ItemFeatures {
         if let Some(word) = &head {
             add(Kind::HeadWord, &fold_word(word));
         }
-        for label in
-            item.category.iter().chain(&item.creator).map(Into::into).chain(list_texts(TYPE))
-        {
+        let labels = item.category.iter().map(String::as_str).chain(item.creator.as_deref());
+        for label in labels.map(Into::into).chain(list_texts(TYPE)) {
             for word in list_terms(&fold_text(&label)) {
                 add(Kind::LabelWord, word);
             }
         }
         let tags = list_texts(TAGS).collect::<Vec<_>>().join(" ");
-        let mut seen = HashSet::new();
+        let mut seen = HashSet::default();
         let folded = fold_text(&tags) + &fold_text(&item.description);
         let words = list_terms(&folded);
         let mut describing = 0..DESCRIBING_WORDS_MAX;
@@ -130,7 +137,7 @@ impl ItemFeatures {
         let size: f32 = features.iter().map(|feature| feature.weight().min(1.0)).sum();
         Self {
             scale: draw_chance(item) / size.max(1.0).sqrt(),
-            features: features.into(),
+            feature_bits: CowList::Own(features.iter().map(|own| own.to_bits()).collect()),
             spelled_head: head.and_then(|word| {
                 NonZeroU64::new(TextFeature::new(Kind::HeadWord, &word.to_lowercase()).to_bits())
             }),
@@ -138,13 +145,34 @@ impl ItemFeatures {
     }
 
     pub(super) fn has(&self, feature: TextFeature) -> bool {
-        self.features.binary_search(&feature).is_ok()
+        self.feature_bits.binary_search(&feature.to_bits()).is_ok()
+    }
+
+    /// Returns the features, ascending.
+    #[inline]
+    pub(super) fn list_features(&self) -> impl Iterator<Item = TextFeature> {
+        self.feature_bits.iter().copied().map(TextFeature)
     }
 
     /// Returns the features that count for similarity.
-    pub(super) fn list_weighted(&self) -> impl Iterator<Item = &TextFeature> {
-        self.features.iter().filter(|feature| feature.weight() > 0.0)
+    pub(super) fn list_weighted(&self) -> impl Iterator<Item = TextFeature> {
+        self.list_features().filter(|feature| feature.weight() > 0.0)
     }
+}
+
+/// Returns a hash of all that the index reads of an item.
+pub(super) fn hash_sources(item: Option<&ItemMetadata>) -> u64 {
+    let mut hasher = FixedState::default().build_hasher();
+    if let Some(item) = item {
+        (&item.id, &item.title, &item.description).hash(&mut hasher);
+        (&item.category, &item.creator, item.published).hash(&mut hasher);
+        for name in [TYPE, TAGS] {
+            for text in item.find_attribute(name).into_iter().flat_map(|own| own.texts()) {
+                (name, text).hash(&mut hasher);
+            }
+        }
+    }
+    hasher.finish()
 }
 
 /// Returns a factor near 1. Many items are equally similar. A trace of chance orders them, and not their numbers.

@@ -10,9 +10,9 @@ use super::features::{FeatureKind, ItemFeatures, TextFeature};
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct HeadCounts {
     /// The titles that end like another one.
-    shared: usize,
+    pub(super) shared: usize,
     /// Those of them whose last word ends two thirds of the titles that have it.
-    steady: usize,
+    pub(super) steady: usize,
 }
 
 impl HeadCounts {
@@ -26,9 +26,9 @@ impl HeadCounts {
 /// Returns the words whose counts a change of an item can move, as head words.
 pub(super) fn list_changed_words(old: &ItemFeatures, new: &ItemFeatures) -> Vec<TextFeature> {
     use FeatureKind::{HeadWord, ShortTitleWord, TitleWord};
-    let mut words: Vec<_> = (old.features.iter().chain(&new.features))
+    let mut words: Vec<_> = (old.list_features().chain(new.list_features()))
         .filter(|word| word.is_of(HeadWord) || word.is_of(TitleWord) || word.is_of(ShortTitleWord))
-        .filter(|word| old.has(**word) != new.has(**word))
+        .filter(|word| old.has(*word) != new.has(*word))
         .map(|word| word.with_kind(HeadWord))
         .collect();
     words.sort_unstable();

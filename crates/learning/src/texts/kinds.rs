@@ -63,7 +63,7 @@ impl TextIndex {
 
     /// Returns the item's feature of this kind that the fewest items have.
     fn find_rarest(&self, own: &ItemFeatures, kind: FeatureKind) -> Option<TextFeature> {
-        let features = own.features.iter().copied().filter(|feature| feature.is_of(kind));
+        let features = own.list_features().filter(|feature| feature.is_of(kind));
         features.min_by_key(|feature| self.items_of(*feature).len())
     }
 
@@ -81,13 +81,14 @@ impl TextIndex {
     }
 
     fn share_features(&self, item: u32) -> Vec<(TextFeature, f32)> {
-        let own = self.items.get(item as usize).map_or(&[][..], |own| &own.features);
+        let Some(own) = self.items.get(item as usize) else { return Vec::new() };
         let mut shares = Vec::new();
         for (kind, weight) in FEATURE_WEIGHTS {
-            let shared = own.iter().filter(|own| own.is_of(kind) && self.items_of(**own).len() > 1);
             let shared =
-                shared.filter(|own| kind != FeatureKind::HeadWord || self.is_kind_name(**own));
-            let rarities: Vec<_> = shared.map(|own| (*own, self.rarity(*own))).collect();
+                own.list_features().filter(|own| own.is_of(kind) && self.items_of(*own).len() > 1);
+            let shared =
+                shared.filter(|own| kind != FeatureKind::HeadWord || self.is_kind_name(*own));
+            let rarities: Vec<_> = shared.map(|own| (own, self.rarity(own))).collect();
             shares.extend(scale_to_sum(rarities, weight));
         }
         scale_to_sum(shares, 1.0)

@@ -5,8 +5,8 @@ use super::features::TextFeature;
 /// The features with a bit, and the bits of each item. A feature keeps its bit when it becomes rare.
 #[derive(Debug, Clone, Default)]
 pub(super) struct FeatureMasks {
-    features: Vec<TextFeature>,
-    masks: Vec<u64>,
+    pub(super) features: Vec<TextFeature>,
+    pub(super) masks: Vec<u64>,
 }
 
 impl FeatureMasks {
@@ -20,8 +20,8 @@ impl FeatureMasks {
         self.masks.get(item as usize).copied().unwrap_or_default()
     }
 
-    pub(super) fn set_item(&mut self, item: u32, features: &[TextFeature]) {
-        let mask = features.iter().fold(0, |mask, feature| mask | self.feature_to_mask(*feature));
+    pub(super) fn set_item(&mut self, item: u32, features: impl Iterator<Item = TextFeature>) {
+        let mask = features.fold(0, |mask, feature| mask | self.feature_to_mask(feature));
         self.masks.resize(self.masks.len().max(item as usize + 1), 0);
         if let Some(own) = self.masks.get_mut(item as usize) {
             *own = mask;

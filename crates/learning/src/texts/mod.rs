@@ -8,8 +8,10 @@ mod alternatives;
 mod features;
 mod heads;
 mod kinds;
+mod lists;
 mod masks;
 mod query;
+mod saved;
 mod scores;
 #[cfg(test)]
 mod script_tests;
@@ -23,13 +25,11 @@ pub use query::QueryScores;
 pub use scores::{TextScores, TextSums};
 pub use words::fold_text;
 
-use std::collections::HashMap;
-use std::hash::Hash;
-
 use bailiwick_core::ranking::ItemMetadata;
 
-use self::features::{ItemFeatures, TextFeature, draw_chance};
+use self::features::{ItemFeatures, TextFeature, draw_chance, hash_sources};
 use self::heads::{HeadCounts, list_changed_words};
+use self::lists::PostingLists;
 use self::masks::FeatureMasks;
 use self::titles::TitleIndex;
 
@@ -40,11 +40,14 @@ const FEATURE_ITEMS_MAX: usize = 500;
 #[derive(Debug, Clone, Default)]
 pub struct TextIndex {
     items: Vec<ItemFeatures>,
+    /// The hash of each item's texts, which tells whether they have changed.
+    source_hashes: Vec<u64>,
+    /// The number of changes since the index was empty or saved.
+    unsaved_count: usize,
     /// The items' scales again. A search reads thousands of them, and the features of few.
     scales: Vec<f32>,
     masks: FeatureMasks,
-    /// The items of each feature, ascending.
-    items_by_feature: HashMap<TextFeature, Vec<u32>>,
+    items_by_feature: PostingLists<TextFeature>,
     /// The number of items with a feature.
     described_count: usize,
     head_counts: HeadCounts,
@@ -69,6 +72,17 @@ impl TextIndex {
 
     /// Sets the texts of an item. `None` removes them.
     pub fn set_item(&mut self, item: u32, metadata: Option<&ItemMetadata>) {
+        let hash = hash_sources(metadata);
+        match self.source_hashes.get_mut(item as usize) {
+            Some(own) if *own == hash => return,
+            Some(own) => *own = hash,
+            None => {
+                self.source_hashes.resize(item as usize, hash_sources(None));
+                self.source_hashes.push(hash);
+            }
+        }
+        self.unsaved_count += 1;
+
         let title = metadata.map(|own| fold_text(&own.title)).unwrap_or_default();
         self.titles.set_title(item, &title, metadata.map_or(0.0, draw_chance));
         let new = metadata.map(|own| ItemFeatures::from_metadata(own, &title)).unwrap_or_default();
@@ -86,16 +100,15 @@ impl TextIndex {
         self.items.resize_with(self.items.len().max(item as usize + 1), Default::default);
         self.scales.resize(self.items.len(), 0.0);
         self.scales[item as usize] = new.scale;
-        self.masks.set_item(item, &new.features);
+        self.masks.set_item(item, new.list_features());
         let old = &mut self.items[item as usize];
-        for feature in old.features.iter().filter(|feature| !new.has(**feature)) {
-            remove_item(&mut self.items_by_feature, *feature, item);
+        for feature in old.list_features().filter(|feature| !new.has(*feature)) {
+            self.items_by_feature.remove_item(feature, item);
         }
-        for feature in new.features.iter().filter(|feature| !old.has(**feature)) {
-            let items = self.items_by_feature.entry(*feature).or_default();
-            insert_item(items, item);
+        for feature in new.list_features().filter(|feature| !old.has(*feature)) {
+            let items = self.items_by_feature.insert_item(feature, item);
             if items.len() == FEATURE_ITEMS_MAX + 1 && feature.weight() > 0.0 {
-                self.masks.add_feature(*feature, items);
+                self.masks.add_feature(feature, items);
             }
         }
         self.described_count += usize::from(new.list_weighted().next().is_some());
@@ -103,15 +116,28 @@ impl TextIndex {
         *old = new;
     }
 
+    /// Returns the number of changes that a saved copy of this index lacks.
+    pub fn count_unsaved(&self) -> usize {
+        self.unsaved_count
+    }
+
+    /// Returns the items whose texts differ in another index.
+    pub fn list_differences(&self, other: &Self) -> impl Iterator<Item = u32> {
+        let count = self.source_hashes.len().max(other.source_hashes.len());
+        (0..count as u32).filter(|item| {
+            self.source_hashes.get(*item as usize) != other.source_hashes.get(*item as usize)
+        })
+    }
+
     /// Returns whether an item shares a feature with another one.
     pub fn has_kin(&self, item: u32) -> bool {
         let mut features =
             self.items.get(item as usize).into_iter().flat_map(ItemFeatures::list_weighted);
-        features.any(|feature| self.items_of(*feature).len() > 1)
+        features.any(|feature| self.items_of(feature).len() > 1)
     }
 
     fn items_of(&self, feature: TextFeature) -> &[u32] {
-        self.items_by_feature.get(&feature).map_or(&[], Vec::as_slice)
+        self.items_by_feature.get(feature)
     }
 
     /// Returns whether more than a tenth of the items lack a feature.
@@ -126,35 +152,13 @@ impl TextIndex {
     }
 }
 
-/// Adds an item to an ascending list. The lists are most of the index, so they grow by a quarter and do not double.
-fn insert_item(items: &mut Vec<u32>, item: u32) {
-    if items.len() == items.capacity() {
-        items.reserve_exact(items.len() / 4 + 2);
-    }
-    if items.last().is_none_or(|last| *last < item) {
-        items.push(item);
-    } else {
-        items.insert(items.partition_point(|other| *other < item), item);
-    }
-}
-
-fn remove_item<K: Eq + Hash>(lists: &mut HashMap<K, Vec<u32>>, key: K, item: u32) {
-    let Some(items) = lists.get_mut(&key) else { return };
-    if let Ok(place) = items.binary_search(&item) {
-        items.remove(place);
-    }
-    if items.is_empty() {
-        lists.remove(&key);
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn book(title: &str, creator: &str, category: &str) -> ItemMetadata {
-        let creator = Some(creator.to_owned()).filter(|name| !name.is_empty());
-        let category = vec![category.to_owned()];
+        let creator = (!creator.is_empty()).then(|| creator.into());
+        let category = [category.to_owned()].into();
         ItemMetadata {
             title: title.into(),
             creator,

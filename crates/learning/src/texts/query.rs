@@ -227,7 +227,7 @@ mod tests {
             let words = words.into_iter().filter(|(step, _)| number % step == 0);
             let title = words.map(|(_, word)| word).collect::<Vec<_>>().join(" ");
             let item = ItemMetadata::new(number.to_string().parse().unwrap());
-            index.set_item(number, Some(&ItemMetadata { title, ..item }));
+            index.set_item(number, Some(&ItemMetadata { title: title.into(), ..item }));
         }
         index
     }

@@ -98,7 +98,7 @@ impl TextIndex {
             let Some(own) = self.items.get(by as usize) else { continue };
             let share = weight * own.scale;
             for feature in own.list_weighted() {
-                let (sum, largest) = sums.entry(*feature).or_insert((0.0, (share, by)));
+                let (sum, largest) = sums.entry(feature).or_insert((0.0, (share, by)));
                 *sum += share;
                 if share > largest.0 {
                     *largest = (share, by);
@@ -229,12 +229,11 @@ impl TextScores<'_> {
                 }
             }
             CommonLookup::Places(places) => {
-                let features =
-                    self.index.items.get(item as usize).map_or(&[][..], |own| &own.features);
-                for feature in
-                    features.iter().filter_map(|feature| places.find_share(common, *feature))
-                {
-                    visit(feature);
+                let Some(own) = self.index.items.get(item as usize) else { return };
+                for feature in own.list_features() {
+                    if let Some(share) = places.find_share(common, feature) {
+                        visit(share);
+                    }
                 }
             }
         }

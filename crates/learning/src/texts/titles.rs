@@ -1,11 +1,10 @@
 //! An inverted index of the parts of title words. It joins `Radtrikot` and `Lauftrikots` without knowing German.
 
-use std::collections::HashMap;
-
+use super::lists::{CowList, PostingLists};
 use super::words::ScriptKind;
 
 /// The bytes of a title whose parts count. They bound the work for one item.
-const TITLE_BYTES_MAX: usize = 200;
+pub(super) const TITLE_BYTES_MAX: usize = 200;
 const LETTER_BITS: u32 = 21;
 
 /// Three letters of a word, or one or two syllables, in one number. The blanks around a word count as letters.
@@ -16,6 +15,14 @@ impl WordPart {
     #[inline]
     fn new(letters: [char; 3]) -> Self {
         Self(letters.iter().fold(0, |bits, letter| bits << LETTER_BITS | u64::from(*letter)))
+    }
+
+    pub(super) fn from_bits(bits: u64) -> Self {
+        Self(bits)
+    }
+
+    pub(super) fn to_bits(self) -> u64 {
+        self.0
     }
 
     /// Returns the letters, without the blank at the start or the end of a word.
@@ -73,13 +80,13 @@ pub(super) fn list_parts(folded: &str) -> Vec<WordPart> {
 #[derive(Debug, Clone, Default)]
 pub(super) struct TitleIndex {
     /// The folded titles. A list of their parts would take three times the room.
-    titles: Vec<Box<str>>,
+    pub(super) titles: Vec<CowList<u8>>,
     /// The factor of each title's similarities.
-    scales: Vec<f32>,
+    pub(super) scales: Vec<f32>,
     /// The items of each part, ascending. Pairs of syllables are too many to have lists.
-    items_by_part: HashMap<WordPart, Vec<u32>>,
+    pub(super) items_by_part: PostingLists<WordPart>,
     /// The number of titles with a word.
-    title_count: usize,
+    pub(super) title_count: usize,
 }
 
 impl TitleIndex {
@@ -89,25 +96,26 @@ impl TitleIndex {
         let new = &folded[..folded.floor_char_boundary(TITLE_BYTES_MAX)];
         self.titles.resize_with(self.titles.len().max(item as usize + 1), Default::default);
         self.scales.resize(self.titles.len(), 0.0);
+        let old_parts = list_parts(self.title_of(item));
         let old = &mut self.titles[item as usize];
-        let old_parts = list_parts(old);
         let new_parts = list_parts(new);
         for part in old_parts.iter().filter(|part| new_parts.binary_search(part).is_err()) {
-            super::remove_item(&mut self.items_by_part, *part, item);
+            self.items_by_part.remove_item(*part, item);
         }
         for part in new_parts.iter().filter(|part| old_parts.binary_search(part).is_err()) {
             if part.split_pair().is_none() {
-                super::insert_item(self.items_by_part.entry(*part).or_default(), item);
+                self.items_by_part.insert_item(*part, item);
             }
         }
         self.scales[item as usize] = chance / (new_parts.len().max(1) as f32).sqrt();
         self.title_count += usize::from(!new.is_empty());
         self.title_count -= usize::from(!old.is_empty());
-        *old = new.into();
+        *old = CowList::Own(new.into());
     }
 
     pub(super) fn title_of(&self, item: u32) -> &str {
-        self.titles.get(item as usize).map_or("", |title| title)
+        let title = self.titles.get(item as usize);
+        title.and_then(|title| str::from_utf8(title).ok()).unwrap_or_default()
     }
 
     #[inline]
@@ -127,7 +135,7 @@ impl TitleIndex {
                 items.len()
             });
         }
-        self.items_by_part.get(&part).map_or(&[], Vec::as_slice)
+        self.items_by_part.get(part)
     }
 
     /// Returns the inverse document frequency of a part that `item_count` titles have.

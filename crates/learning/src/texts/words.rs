@@ -107,6 +107,15 @@ fn strip_article(mut word: &str) -> &str {
 /// Returns the folded words of a text, each followed by a blank. Another kind of script starts another word.
 pub fn fold_text(text: &str) -> String {
     let mut folded = String::with_capacity(text.len() + 1);
+    if text.is_ascii() {
+        for word in text.split(|c: char| !c.is_ascii_alphanumeric()).filter(|it| !it.is_empty()) {
+            folded.push_str(word);
+            folded.push(' ');
+        }
+        folded.make_ascii_lowercase();
+        return folded;
+    }
+
     for word in split_words(text).map(fold_word).filter(|word| !word.is_empty()) {
         let mut script = ScriptKind::from_word(&word);
         for letter in word.chars() {

@@ -197,6 +197,8 @@ impl LogVersion {
     pub const IMPORTED_ATTRIBUTES: Self = Self(17);
     /// An item has a field for Hide. An item that is replaced keeps that field, and its vector.
     pub const HIDDEN_ITEMS: Self = Self(17);
+    /// The SKUs of a large item have rows of their own, and the lines about one item's SKUs are stored together.
+    pub const LARGE_ITEMS: Self = Self(17);
     /// One command of `control` can have several statements.
     pub const STATEMENT_BATCHES: Self = Self(17);
 

@@ -60,15 +60,26 @@ pub struct BlobStore {
 }
 
 impl BlobStore {
-    /// Opens a folder, and creates it if it is missing. Unfinished files are removed.
+    /// Names a folder, without touching the disk. [`Self::prepare`] must come before the first write.
+    pub fn new(path: &Path, extension: &'static str) -> Self {
+        Self { dir: path.to_owned(), extension, next_temp_number: AtomicU64::new(0) }
+    }
+
+    /// Names and prepares a folder.
     pub fn open(path: &Path, extension: &'static str) -> Result<Self, StoreError> {
-        durable::create_dir(path).map_err(StoreError::io("create", path))?;
-        for file in list_files(path)? {
+        let store = Self::new(path, extension);
+        store.prepare().map(|()| store)
+    }
+
+    /// Creates the folder if it is missing, and removes unfinished files.
+    pub fn prepare(&self) -> Result<(), StoreError> {
+        durable::create_dir(&self.dir).map_err(StoreError::io("create", &self.dir))?;
+        for file in list_files(&self.dir)? {
             if UNFINISHED_EXTENSIONS.iter().any(|extension| has_extension(&file, extension)) {
                 fs::remove_file(&file).map_err(StoreError::io("remove", &file))?;
             }
         }
-        Ok(Self { dir: path.to_owned(), extension, next_temp_number: AtomicU64::new(0) })
+        Ok(())
     }
 
     /// Returns the path of the file with that hash, whether or not the file exists.
@@ -119,6 +130,17 @@ impl BlobStore {
         tracing::error!(path = %path.display(), "a file is not what its name says: it is removed");
         self.remove(&content.sha256)?;
         Ok(None)
+    }
+
+    /// Returns the hash of the file that was written last. Blocks on the disk.
+    pub fn find_newest(&self) -> Result<Option<Vec<u8>>, StoreError> {
+        let files = if self.dir.exists() { list_files(&self.dir)? } else { Vec::new() };
+        let dated =
+            files.iter().filter(|it| has_extension(it, self.extension)).filter_map(|file| {
+                let sha256 = HEXLOWER.decode(file.file_stem()?.as_encoded_bytes()).ok()?;
+                Some((file.metadata().ok()?.modified().ok()?, sha256))
+            });
+        Ok(dated.max().map(|(_, sha256)| sha256))
     }
 
     /// Removes a file, if it exists.

@@ -59,7 +59,8 @@ impl<'a> AttributeMask<'a> {
     pub(super) fn mask_texts(self, item: &ItemMetadata) -> Cow<'_, ItemMetadata> {
         let mut item = Cow::Borrowed(item);
         if !TextIndex::ATTRIBUTES.iter().all(|name| self.is_visible(name)) {
-            item.to_mut().attributes.retain(|(name, _)| self.is_visible(name));
+            let visible = item.attributes.iter().filter(|(name, _)| self.is_visible(name));
+            item.to_mut().attributes = visible.cloned().collect();
         }
         item
     }

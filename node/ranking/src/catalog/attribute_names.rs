@@ -66,10 +66,13 @@ mod tests {
     fn a_full_catalog_takes_only_the_names_that_it_has() {
         let catalog = ItemCatalog::standalone(None, vec![build_item(0..100)]);
         let mut names = NewAttributeNames::new(&catalog);
-        let mut add = |range| names.add_item(&validate_item(build_item(range)).unwrap());
-        let taken = (100..).step_by(100).take_while(|first| add(*first..first + 100).is_ok());
+        let taken = (100..).step_by(100).take_while(|first| add(&mut names, *first).is_ok());
         assert_eq!(taken.count(), NAMES_MAX / 100 - 2, "the field `category` is a name too");
-        assert!(add(0..128).is_ok());
-        assert!(add(NAMES_MAX..NAMES_MAX + 100).unwrap_err().message.contains("at most 20000"));
+        assert!(add(&mut names, 50).is_ok());
+        assert!(add(&mut names, NAMES_MAX).unwrap_err().message.contains("at most 20000"));
+    }
+
+    fn add(names: &mut NewAttributeNames<'_>, first: usize) -> Result<(), Failure> {
+        names.add_item(&validate_item(build_item(first..first + 100)).unwrap())
     }
 }

@@ -18,21 +18,21 @@ pub struct CatalogBinding<T> {
 
 impl<T: NumberedItems> CatalogBinding<T> {
     pub(super) fn new(value: Arc<T>, catalog: &CatalogState) -> Self {
-        let indices = &catalog.index_by_item;
+        let items = &catalog.items;
         let index_by_number = vec![None; value.numbering().len()];
-        let number_by_index = vec![None; indices.len()];
+        let number_by_index = vec![None; items.len()];
         let mut binding = Self { value: Arc::clone(&value), index_by_number, number_by_index };
         for (number, item) in (0..).zip(value.numbering().item_ids()) {
-            if let Some(index) = indices.get(item)
+            if let Some(index) = items.find_index(item)
                 && catalog.former_ids.find_present_id(item).is_none()
             {
-                binding.bind(number, *index);
+                binding.bind(number, index);
             }
         }
 
         // Until the next build or training run, a renamed item has what was learned under its former id.
         for (former, present) in catalog.former_ids.iter() {
-            if let Some(&index) = indices.get(present)
+            if let Some(index) = items.find_index(present)
                 && binding.index_to_number(index).is_none()
             {
                 binding.add_item(former, index);

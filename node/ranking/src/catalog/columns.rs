@@ -3,13 +3,14 @@
 //! The columns stand beside the vector indexes, and not in their frozen files. So one bitmap serves the model's index,
 //! the items' index and every list, and a new price rebuilds nothing.
 
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 
 use bailiwick_ann::Bitmap;
 use bailiwick_core::ranking::{
     AttributeCondition, AttributeFilter, AttributeRef, CandidateFilter as _, ItemIndex, ItemLookup,
     ItemMetadata,
 };
+use foldhash::HashMap;
 use parking_lot::Mutex;
 use roaring::RoaringBitmap;
 
@@ -39,7 +40,10 @@ impl Column {
     fn add_value(&mut self, index: ItemIndex, value: AttributeRef<'_>) {
         self.counts.items += 1;
         for text in value.texts() {
-            self.items_by_text.entry(text.into()).or_default().insert(index);
+            match self.items_by_text.get_mut(&*text) {
+                Some(indices) => _ = indices.insert(index),
+                None => _ = self.items_by_text.insert(text.into(), [index].into()),
+            }
         }
         if let Some(number) = value.to_number() {
             self.counts.numbers += 1;
@@ -117,7 +121,10 @@ impl ItemColumns {
             }
         }
         for (name, value) in list_differences(new, old) {
-            self.columns.entry(name.to_owned()).or_default().add_value(index, value);
+            match self.columns.get_mut(name) {
+                Some(column) => column.add_value(index, value),
+                None => self.columns.entry(name.to_owned()).or_default().add_value(index, value),
+            }
         }
         let available = new.filter(|item| item.available);
         self.available_count += usize::from(available.is_some());

@@ -1,5 +1,7 @@
 //! The commands that change items: put, patch, hide and delete. They keep each SKU under one item.
 
+use std::collections::BTreeMap;
+
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::limits;
 use bailiwick_proto::failure::{CodedFailure, Failure, FailureCode};
@@ -11,22 +13,20 @@ use bailiwick_raft::types::LogVersion;
 use prost::Message as _;
 
 use super::hiding::date_to_field;
+use super::item_rows::{check_size, delete_item_rows, read_item, write_item};
 use super::key::CatalogKey;
 use super::lasting_marks::{inherit_lost_marks, remember_lost_ids};
 use super::machine::{put_space, read_dimensions};
 use super::records::{FORMAT, drop_null_attributes, stored_to_metadata};
 use super::renames::{
     check_former_ids, find_successor, inherit_from_former_items, link_former_ids,
-    pass_on_former_ids, put_row,
+    pass_on_former_ids,
 };
 use super::skus::is_in_stock;
 
 /// The refusal of a change whose item does not exist.
 pub const NO_SUCH_ITEM: &str = "there is no such item";
-
-pub(super) fn read_item(id: &str, view: &StateView<'_>) -> Option<StoredItem> {
-    StoredItem::decode(view.get(&CatalogKey::Item(id).to_bytes())?).ok()
-}
+const NO_VALUES: &str = "the change has no values";
 
 pub(super) fn find_owner(sku: &str, view: &StateView<'_>) -> Option<String> {
     SkuOwnerRecord::decode(view.get(&CatalogKey::SkuOwner(sku).to_bytes())?)
@@ -34,7 +34,11 @@ pub(super) fn find_owner(sku: &str, view: &StateView<'_>) -> Option<String> {
         .map(|row| row.item)
 }
 
-fn check_item(item: &StoredItem, dimensions: Option<u32>) -> Result<(), String> {
+fn check_item(
+    item: &StoredItem,
+    dimensions: Option<u32>,
+    version: LogVersion,
+) -> Result<(), String> {
     if item.format > FORMAT {
         return Err(format!("format {} is newer than {FORMAT}", item.format));
     }
@@ -56,12 +60,7 @@ fn check_item(item: &StoredItem, dimensions: Option<u32>) -> Result<(), String> 
             "the vector has {found} dimensions, the catalog's have {wanted}; \
              to change to this length, send PUT /v1/vectors with {{\"dimensions\": {found}}}"
         )),
-        _ if item.encoded_len() > limits::VALUE_BYTES_MAX => Err(format!(
-            "the item has {} bytes, at most {} fit",
-            item.encoded_len(),
-            limits::VALUE_BYTES_MAX
-        )),
-        _ => Ok(()),
+        _ => check_size(item, version),
     }
 }
 
@@ -108,7 +107,7 @@ fn store_item(
     let ended_records = inherit_lost_marks(&mut item, old, view);
     let item = &item;
     let dimensions = has_new_vector.then(|| read_dimensions(view));
-    check_item(item, dimensions.flatten())?;
+    check_item(item, dimensions.flatten(), version)?;
     let old_skus = old.map_or(&[][..], |old| &old.skus);
     let has_new_skus =
         !item.skus.iter().map(|own| &own.sku).eq(old_skus.iter().map(|own| &own.sku));
@@ -118,7 +117,7 @@ fn store_item(
     if dimensions == Some(None) && !item.vector.is_empty() {
         put_space(u32::try_from(item.vector.len()).unwrap_or_default(), view)?;
     }
-    put_row(item, view)?;
+    write_item(item, old, view)?;
     for key in ended_records {
         view.delete(&key);
     }
@@ -236,10 +235,48 @@ pub(super) fn patch_items(
     view: &mut StateView<'_>,
 ) -> CatalogOutcome {
     let mut outcome = CatalogOutcome::default();
+    let mut sku_lines = SkuLines::new();
     for (position, patch) in (0..).zip(patches) {
-        add_result(&mut outcome, position, patch_item(patch, now_ms, version, view));
+        let id = patch.values.as_ref().map_or("", |values| &values.item);
+        let owner =
+            find_owner(id, view).filter(|_| view.get(&CatalogKey::Item(id).to_bytes()).is_none());
+        if let Some(owner) = owner.filter(|_| version >= LogVersion::LARGE_ITEMS) {
+            sku_lines.entry(owner).or_default().push((position, patch));
+        } else {
+            patch_skus(std::mem::take(&mut sku_lines), version, view, &mut outcome);
+            add_result(&mut outcome, position, patch_item(patch, now_ms, version, view));
+        }
     }
+    patch_skus(sku_lines, version, view, &mut outcome);
+    outcome.refusals.sort_by_key(|refusal| refusal.position);
     outcome
+}
+
+/// Consecutive lines about SKUs, by item. Each has its position in the command.
+type SkuLines = BTreeMap<String, Vec<(u32, ItemPatch)>>;
+
+/// Stores each item once, however many of its SKUs change.
+fn patch_skus(
+    lines: SkuLines,
+    version: LogVersion,
+    view: &mut StateView<'_>,
+    outcome: &mut CatalogOutcome,
+) {
+    for (owner, patches) in lines {
+        let old = read_item(&owner, view).map(|old| settle_hiding(old, version));
+        let mut item = old.clone().unwrap_or_default();
+        let merged: Vec<_> = (patches.into_iter())
+            .map(|(position, patch)| (position, merge_sku_patch(&mut item, patch)))
+            .collect();
+        drop_null_attributes(&mut item);
+
+        let is_same = old.as_ref() == Some(&item);
+        let stored =
+            if is_same { Ok(false) } else { store_item(item, old.as_ref(), false, version, view) };
+        for (position, merged) in merged {
+            add_result(outcome, position, merged.and(stored.clone().map_err(refuse_item)));
+        }
+    }
 }
 
 fn patch_item(
@@ -269,11 +306,10 @@ pub(super) fn merge_patch(
     now_ms: i64,
     version: LogVersion,
 ) -> Result<StoredItem, CodedFailure> {
-    let ItemPatch { values, fields, create } = patch;
-    let values = values.ok_or_else(|| refuse_item("the change has no values"))?;
+    let values = patch.values.as_ref().ok_or_else(|| refuse_item(NO_VALUES))?;
     let mut item = match old {
         Some(old) => old.clone(),
-        None if create => StoredItem {
+        None if patch.create => StoredItem {
             format: FORMAT,
             item: values.item.clone(),
             added_ms: now_ms,
@@ -284,34 +320,41 @@ pub(super) fn merge_patch(
             return Err(missing.with_code(FailureCode::NoSuchItem));
         }
     };
-    let has_field = |name: &str| fields.iter().any(|field| field == name);
-    let is_sku = item.item != values.item;
-    if is_sku {
-        let other = fields.iter().map(String::as_str).find(|field| *field != "available");
-        if let Some(field) = other.or(values.skus.first().map(|_| "sku_details"))
-            && !create
-        {
-            return Err(refuse_item(format!(
-                "a SKU has no `{field}`; change its item `{}`",
-                item.item
-            )));
-        }
-        if has_lost_limit(&values, &StoredItem::default()) {
-            return Err(refuse_item(format!(
-                "a SKU has no age limit, bar, end or sensitive mark; give it to its item `{}`",
-                item.item
-            )));
-        }
-        let mut attributes = values.typed_attributes;
-        attributes.extend(values.attributes.into_iter().map(|(name, text)| (name, text.into())));
-        let available = has_field("available").then_some(!values.hidden);
-        merge_sku(&mut item, StoredSku { sku: values.item, available, attributes });
-    } else {
-        merge_values(&mut item, values, &fields);
+    if item.item != values.item {
+        merge_sku_patch(&mut item, patch)?;
+    } else if let Some(values) = patch.values {
+        merge_values(&mut item, values, &patch.fields);
         item = settle_hiding(item, version);
     }
     drop_null_attributes(&mut item);
     Ok(item)
+}
+
+/// Applies a patch that names one of the item's SKUs. After a refusal, the item is as before.
+fn merge_sku_patch(item: &mut StoredItem, patch: ItemPatch) -> Result<(), CodedFailure> {
+    let ItemPatch { values, fields, create } = patch;
+    let values = values.ok_or_else(|| refuse_item(NO_VALUES))?;
+    let other = fields.iter().map(String::as_str).find(|field| *field != "available");
+    if let Some(field) = other.or(values.skus.first().map(|_| "sku_details"))
+        && !create
+    {
+        return Err(refuse_item(format!(
+            "a SKU has no `{field}`; change its item `{}`",
+            item.item
+        )));
+    }
+    if has_lost_limit(&values, &StoredItem::default()) {
+        return Err(refuse_item(format!(
+            "a SKU has no age limit, bar, end or sensitive mark; give it to its item `{}`",
+            item.item
+        )));
+    }
+
+    let mut attributes = values.typed_attributes;
+    attributes.extend(values.attributes.into_iter().map(|(name, text)| (name, text.into())));
+    let available = fields.iter().any(|field| field == "available").then_some(!values.hidden);
+    merge_sku(item, StoredSku { sku: values.item, available, attributes });
+    Ok(())
 }
 
 fn merge_values(item: &mut StoredItem, mut values: StoredItem, fields: &[String]) {
@@ -417,7 +460,7 @@ pub(super) fn delete_item(
         for own in &item.skus {
             view.delete(&CatalogKey::SkuOwner(&own.sku).to_bytes());
         }
-        view.delete(&CatalogKey::Item(id).to_bytes());
+        delete_item_rows(id, &item, view);
         true
     } else {
         find_owner(id, view).and_then(|owner| read_item(&owner, view)).is_some_and(|old| {

@@ -8,6 +8,8 @@ use bailiwick_base::injected_bug;
 pub(super) enum CatalogKey<'a> {
     /// `i` + item -> `StoredItem`
     Item(&'a str),
+    /// `j` + a digit + item -> a part of the item's SKUs, if they don't fit into its row. See [`super::item_rows`].
+    SkuPart(&'a str),
     /// `k` + SKU -> `SkuOwnerRecord`: the item that the SKU belongs to.
     SkuOwner(&'a str),
     /// `f` + former id -> `SkuOwnerRecord`: the item that names the id in its `former_ids`.
@@ -30,6 +32,7 @@ impl<'a> CatalogKey<'a> {
     pub(super) fn to_bytes(self) -> Vec<u8> {
         let (kind, name) = match self {
             Self::Item(item) => (b"i", item),
+            Self::SkuPart(name) => (b"j", name),
             Self::SkuOwner(sku) => (b"k", sku),
             Self::Successor(former) => (b"f", former),
             Self::SensitiveId(id) => (b"x", id),
@@ -47,6 +50,7 @@ impl<'a> CatalogKey<'a> {
         let (kind, name) = key.split_first()?;
         match (kind, std::str::from_utf8(name).ok()?) {
             (b'i', item) => Some(Self::Item(item)),
+            (b'j', name) => Some(Self::SkuPart(name)),
             (b'k', domain) if injected_bug!(SharePrefix) => Some(Self::DomainKey(domain)),
             (b'k', sku) => Some(Self::SkuOwner(sku)),
             (b'f', former) => Some(Self::Successor(former)),
@@ -70,7 +74,8 @@ mod tests {
     /// Returns the key of the next kind. The compiler asks for an arm when a kind is added.
     fn next_kind<'a>(key: CatalogKey<'a>, name: &'a str) -> Option<CatalogKey<'a>> {
         match key {
-            CatalogKey::Item(_) => Some(CatalogKey::SkuOwner(name)),
+            CatalogKey::Item(_) => Some(CatalogKey::SkuPart(name)),
+            CatalogKey::SkuPart(_) => Some(CatalogKey::SkuOwner(name)),
             CatalogKey::SkuOwner(_) => Some(CatalogKey::Successor(name)),
             CatalogKey::Successor(_) => Some(CatalogKey::SensitiveId(name)),
             CatalogKey::SensitiveId(_) => Some(CatalogKey::NamedRow(name)),

@@ -6,10 +6,9 @@ use bailiwick_proto::store::StoredItem;
 use bailiwick_raft::store::machine::StateView;
 use prost::Message as _;
 
-use super::item_changes::read_item;
+use super::item_rows::{read_item, rewrite_item};
 use super::key::CatalogKey;
 use super::records::FORMAT;
-use super::renames::put_row;
 
 fn list_ids(item: &StoredItem) -> impl Iterator<Item = &String> {
     let skus = item.skus.iter().map(|own| &own.sku);
@@ -73,7 +72,7 @@ pub(super) fn keep_later_marks(later: &StoredItem, changed_ms: i64, view: &mut S
             if later.published_ms > changed_ms.max(item.published_ms) {
                 item.published_ms = later.published_ms;
             }
-            put_row(&item, view)
+            rewrite_item(&item, view)
         }
         // A feed will bring the item again, perhaps without its sensitive marks.
         None => remember_lost_ids(later, None, view),

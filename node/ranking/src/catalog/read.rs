@@ -14,6 +14,7 @@ use prost::Message;
 
 use super::AttributeMask;
 use super::domain_keys::decode_sku_owner;
+use super::item_rows::fetch_item;
 use super::key::CatalogKey;
 use super::records::stored_to_item;
 
@@ -40,12 +41,12 @@ pub fn read_item(
         .get(&CatalogKey::SkuOwner(id.as_str()).to_bytes())?
         .and_then(|row| decode_sku_owner(&row));
     let id = owner.as_deref().unwrap_or(id.as_str());
-    let mut row = read_row::<StoredItem>(reader, &CatalogKey::Item(id).to_bytes())?;
+    let mut row = fetch_item(reader, id)?;
     if row.is_none()
         && let Some(next) =
             read_row::<SkuOwnerRecord>(reader, &CatalogKey::Successor(id).to_bytes())?
     {
-        row = read_row(reader, &CatalogKey::Item(&next.item).to_bytes())?;
+        row = fetch_item(reader, &next.item)?;
     }
     let published_ms = ExpiryFilter { now }.published_until().0;
     let row = row.filter(|row| access == AttributeAccess::Full || row.published_ms <= published_ms);
@@ -78,7 +79,9 @@ pub fn list_items(
     let mut items = Vec::new();
     let mut bytes = 0;
     for row in rows.iter().filter_map(|row| StoredItem::decode(row.value.clone()).ok()) {
-        let mut item = stored_to_item(row);
+        let whole =
+            if row.sku_checksum.is_some() { fetch_item(reader, &row.item)? } else { Some(row) };
+        let Some(mut item) = whole.map(stored_to_item) else { continue };
         if Some(item.vector.len()) != vector_len {
             item.vector = Vec::new();
         }

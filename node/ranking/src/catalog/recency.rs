@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bailiwick_core::ids::UnixMillis;
 use bailiwick_core::ranking::{ItemIndex, ItemMetadata};
 
-use super::inner::{DatedItem, date_item};
+use super::dated_items::{DatedItem, DatedItems, SortTime, date_item};
 
 /// Uploads that follow each other within this time belong together.
 const UPLOAD_GAP_MS: i64 = 10_000;
@@ -15,7 +15,7 @@ const UPLOAD_GAP_MS: i64 = 10_000;
 #[derive(Default)]
 pub(super) struct UploadTimes {
     item_counts: BTreeMap<UnixMillis, usize>,
-    undated_items: BTreeSet<DatedItem>,
+    undated_items: DatedItems,
 }
 
 fn date_by_upload(item: &ItemMetadata, index: ItemIndex) -> DatedItem {
@@ -40,10 +40,10 @@ pub(super) fn date_for_recency(
 }
 
 impl UploadTimes {
-    pub(super) fn add_item(&mut self, index: ItemIndex, item: &ItemMetadata) {
+    pub(super) fn add_item(&mut self, index: ItemIndex, item: &ItemMetadata, time: SortTime) {
         *self.item_counts.entry(item.added.unwrap_or_default()).or_default() += 1;
         if item.published.is_none() {
-            self.undated_items.insert(date_by_upload(item, index));
+            self.undated_items.add_item(date_by_upload(item, index), time);
         }
     }
 
@@ -53,7 +53,11 @@ impl UploadTimes {
             Some(count @ 2..) => *count -= 1,
             _ => _ = self.item_counts.remove(&added),
         }
-        self.undated_items.remove(&date_by_upload(item, index));
+        self.undated_items.remove_item(date_by_upload(item, index));
+    }
+
+    pub(super) fn finish_loading(&mut self) {
+        self.undated_items.finish_loading();
     }
 
     /// Returns the end of the uploads that first filled the catalog. Their items are of any age.
@@ -103,7 +107,7 @@ mod tests {
                 added: Some(UnixMillis(added)),
                 ..ItemMetadata::new("a".parse().unwrap())
             };
-            uploads.add_item(index, &item);
+            uploads.add_item(index, &item, SortTime::Now);
             published.insert(date_item(&item, index));
         }
         assert_eq!(uploads.filled_at(), UnixMillis(18_000));

@@ -91,6 +91,7 @@ fn record_to_values(item: ItemRecord) -> StoredItem {
         barred_in,
         hidden: !item.available,
         is_withheld: item.is_hidden,
+        sku_checksum: None,
         vector: item.vector,
         attributes: item.attributes,
         typed_attributes: item.typed_attributes,
@@ -154,18 +155,21 @@ pub fn stored_to_metadata(stored: &StoredItem) -> Option<ItemMetadata> {
     let barred: Result<Vec<_>, _> = stored.barred_in.iter().map(read_place).collect();
     let category: Vec<_> = stored.category.iter().cloned().map(normalize_text).collect();
     let attributes = combine_attributes(stored);
-    let imported_paths = match attributes.iter().find(|(name, _)| name == CATEGORY_PATHS) {
+    let imported_paths = match attributes.iter().find(|(name, _)| **name == *CATEGORY_PATHS) {
         Some((_, AttributeValue::Texts(paths))) => paths.as_slice(),
         _ => &[],
     };
     Some(ItemMetadata {
         id: ItemId::new(stored.item.as_str()).ok()?,
-        title: normalize_text(stored.title.clone()),
-        expanded_categories: expand_categories(&category, imported_paths),
-        category,
-        language: non_empty(normalize_text(stored.language.clone())),
-        creator: non_empty(normalize_text(stored.creator.clone())),
-        origin: read_place(&stored.origin).ok().map(|place| place.to_string()),
+        title: normalize_text(stored.title.clone()).into(),
+        expanded_categories: expand_categories(&category, imported_paths).into(),
+        category: category.into(),
+        language: non_empty(normalize_text(stored.language.clone())).map(Into::into),
+        creator: non_empty(normalize_text(stored.creator.clone())).map(Into::into),
+        origin: (!stored.origin.is_empty())
+            .then(|| read_place(&stored.origin).ok())
+            .flatten()
+            .map(|place| place.as_str().into()),
         published: (stored.published_ms != 0).then_some(UnixMillis(stored.published_ms)),
         added: (stored.added_ms != 0).then_some(UnixMillis(stored.added_ms)),
         expires: if stored.is_withheld {
@@ -176,7 +180,7 @@ pub fn stored_to_metadata(stored: &StoredItem) -> Option<ItemMetadata> {
         min_age: u8::try_from(stored.min_age).ok()?,
         barred_in: barred.ok()?,
         available: is_available(stored),
-        description: normalize_text(stored.description.clone()),
+        description: normalize_text(stored.description.clone()).into(),
         attributes,
         sku_attributes: list_sku_attributes(stored),
         episode: non_empty(stored.series.clone())

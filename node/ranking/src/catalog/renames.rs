@@ -7,7 +7,8 @@ use bailiwick_proto::store::{SkuOwnerRecord, StoredItem};
 use bailiwick_raft::store::machine::StateView;
 use prost::Message as _;
 
-use super::item_changes::{find_owner, read_item};
+use super::item_changes::find_owner;
+use super::item_rows::{read_item, rewrite_item};
 use super::key::CatalogKey;
 use super::records::FORMAT;
 
@@ -95,7 +96,7 @@ pub(super) fn link_former_ids(
     for former in item.former_ids.iter().filter(|id| !old_ids.contains(id)) {
         if let Some(mut other) = find_successor(former, view).and_then(|id| read_item(&id, view)) {
             other.former_ids.retain(|id| id != former);
-            put_row(&other, view)?;
+            rewrite_item(&other, view)?;
         }
         put_successor(former, &item.item, view)?;
     }
@@ -103,7 +104,7 @@ pub(super) fn link_former_ids(
     for id in list_successors(&item.item, view) {
         if let Some(mut successor) = read_item(&id, view) {
             inherit(&mut successor, item);
-            put_row(&successor, view)?;
+            rewrite_item(&successor, view)?;
         }
     }
     Ok(())
@@ -124,17 +125,12 @@ pub(super) fn pass_on_former_ids(
 
     successor.former_ids.extend(deleted.former_ids.iter().cloned());
     successor.former_ids.sort_unstable();
-    put_row(&successor, view)?;
+    rewrite_item(&successor, view)?;
     deleted.former_ids.iter().try_for_each(|id| put_successor(id, &successor.item, view))
 }
 
 fn put_successor(former: &str, item: &str, view: &mut StateView<'_>) -> Result<(), String> {
     let row = SkuOwnerRecord { format: FORMAT, item: item.to_owned() };
     view.put(&CatalogKey::Successor(former).to_bytes(), row.encode_to_vec())
-        .map_err(|refusal| refusal.to_string())
-}
-
-pub(super) fn put_row(item: &StoredItem, view: &mut StateView<'_>) -> Result<(), String> {
-    view.put(&CatalogKey::Item(&item.item).to_bytes(), item.encode_to_vec())
         .map_err(|refusal| refusal.to_string())
 }

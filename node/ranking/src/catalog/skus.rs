@@ -1,6 +1,7 @@
 //! The effect of an item's SKUs on the item: whether it is available, and the attributes that filters read.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use bailiwick_core::ranking::{AttributeRef, AttributeValue, ItemMetadata};
 use bailiwick_proto::store::{StoredItem, StoredSku};
@@ -17,7 +18,7 @@ pub(super) fn is_available(row: &StoredItem) -> bool {
 
 /// Returns the attributes that hold for an item, sorted by name. Where SKUs in stock have their own values, the item
 /// has all of these, or the lowest price. So a filter on sizes skips a size that is sold out.
-pub(super) fn combine_attributes(row: &StoredItem) -> Vec<(String, AttributeValue)> {
+pub(super) fn combine_attributes(row: &StoredItem) -> Box<[(Arc<str>, AttributeValue)]> {
     let own = list_own_values(row);
     let in_stock = || row.skus.iter().filter(|sku| is_in_stock(sku));
     let mut names: Vec<_> =
@@ -35,13 +36,18 @@ pub(super) fn combine_attributes(row: &StoredItem) -> Vec<(String, AttributeValu
             [only] => normalize_value(*only),
             several => combine_values(name, several),
         };
-        Some((name.clone(), value))
+        Some((name.as_str().into(), value))
     };
     names.into_iter().filter_map(combine).collect()
 }
 
 /// Returns the attributes in which the SKUs in stock differ, each with the value of every such SKU.
-pub(super) fn list_sku_attributes(row: &StoredItem) -> Vec<(String, Vec<Option<AttributeValue>>)> {
+pub(super) fn list_sku_attributes(
+    row: &StoredItem,
+) -> Box<[(String, Vec<Option<AttributeValue>>)]> {
+    if row.skus.is_empty() {
+        return Box::default();
+    }
     let own = list_own_values(row);
     let in_stock = || row.skus.iter().filter(|sku| is_in_stock(sku));
     let list_values = |name: &String| {
@@ -67,7 +73,7 @@ fn list_own_values(row: &StoredItem) -> BTreeMap<&String, AttributeRef<'_>> {
 
 fn normalize_value(value: AttributeRef<'_>) -> AttributeValue {
     match value {
-        AttributeRef::Text(text) => AttributeValue::Text(normalize_text(text.clone())),
+        AttributeRef::Text(text) => AttributeValue::Text(normalize_text(text.to_owned())),
         AttributeRef::Number(number) => AttributeValue::Number(number),
         AttributeRef::Texts(texts) => {
             AttributeValue::Texts(texts.iter().cloned().map(normalize_text).collect())

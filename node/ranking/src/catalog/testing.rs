@@ -12,7 +12,7 @@ use bailiwick_raft::store::machine::{StateChange, StateMachine as _};
 use bailiwick_testkit::replica::BareReplica;
 use prost::Message as _;
 
-use super::{CatalogMachine, FORMAT, ItemCatalog, item_to_stored, patch_to_command};
+use super::{CatalogMachine, FORMAT, IndexFolder, ItemCatalog, item_to_stored, patch_to_command};
 
 pub(crate) struct CatalogReplica {
     pub(crate) catalog: Arc<ItemCatalog>,
@@ -27,7 +27,15 @@ pub(crate) fn test_item(id: &str, vector: &[f32]) -> v1::Item {
 
 impl CatalogReplica {
     pub(crate) fn new() -> Self {
-        let catalog = Arc::new(ItemCatalog::default());
+        Self::from_catalog(ItemCatalog::default())
+    }
+
+    pub(crate) fn from_folder(folder: &Arc<IndexFolder>) -> Self {
+        Self::from_catalog(ItemCatalog::from_folder(Arc::clone(folder)))
+    }
+
+    fn from_catalog(catalog: ItemCatalog) -> Self {
+        let catalog = Arc::new(catalog);
         let machine = CatalogMachine::new(Arc::clone(&catalog));
         Self { catalog, machine, group: BareReplica::new(&GroupId::Catalog(0)) }
     }

@@ -1,7 +1,7 @@
 //! Finds the lines of an upload that would change nothing. They need no entry in the log, so a nightly feed writes only
 //! what has changed.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 
 use bailiwick_proto::store::catalog_command::Change;
 use bailiwick_proto::store::{SpaceRecord, StoredItem};
@@ -11,6 +11,7 @@ use bailiwick_raft::types::LogVersion;
 
 use super::domain_keys::decode_sku_owner;
 use super::item_changes::{merge_patch, merge_put};
+use super::item_rows::fetch_item;
 use super::key::CatalogKey;
 use super::read::read_row;
 
@@ -19,6 +20,8 @@ struct LineComparison<'a> {
     reader: &'a StateReader,
     /// The items that an earlier line may change.
     changed_ids: HashSet<String>,
+    /// The items whose SKUs were named. A feed has a line for each of them.
+    owners: HashMap<String, Option<StoredItem>>,
 }
 
 impl LineComparison<'_> {
@@ -28,7 +31,11 @@ impl LineComparison<'_> {
         id: &str,
         merge: impl FnOnce(&StoredItem) -> Option<StoredItem>,
     ) -> Result<bool, StoreError> {
-        let Some(old) = self.read_owner(id)? else { return Ok(false) };
+        let old = match fetch_item(self.reader, id)? {
+            Some(item) => Some(item),
+            None => self.read_sku(id)?,
+        };
+        let Some(old) = old else { return Ok(false) };
         // Any earlier line may take a former id away.
         let is_unchanged = old.former_ids.is_empty()
             && !self.changed_ids.contains(&old.item)
@@ -39,15 +46,20 @@ impl LineComparison<'_> {
         Ok(is_unchanged)
     }
 
-    fn read_owner(&self, id: &str) -> Result<Option<StoredItem>, StoreError> {
-        if let Some(item) = read_row(self.reader, &CatalogKey::Item(id).to_bytes())? {
-            return Ok(Some(item));
+    /// Returns as much of a SKU's item as a line about that SKU depends on.
+    fn read_sku(&mut self, sku: &str) -> Result<Option<StoredItem>, StoreError> {
+        let row = self.reader.get(&CatalogKey::SkuOwner(sku).to_bytes())?;
+        let Some(id) = row.and_then(|row| decode_sku_owner(&row)) else { return Ok(None) };
+        if !self.owners.contains_key(&id) {
+            self.owners.insert(id.clone(), fetch_item(self.reader, &id)?);
         }
-        let owner = self.reader.get(&CatalogKey::SkuOwner(id).to_bytes())?;
-        match owner.and_then(|row| decode_sku_owner(&row)) {
-            Some(owner) => read_row(self.reader, &CatalogKey::Item(&owner).to_bytes()),
-            None => Ok(None),
-        }
+        let owner = self.owners.get(&id).and_then(Option::as_ref);
+        Ok(owner.map(|owner| StoredItem {
+            item: owner.item.clone(),
+            former_ids: owner.former_ids.clone(),
+            skus: owner.skus.iter().filter(|own| own.sku == sku).cloned().collect(),
+            ..StoredItem::default()
+        }))
     }
 }
 
@@ -61,7 +73,8 @@ pub fn find_unchanged_lines(
     version: LogVersion,
     reader: &StateReader,
 ) -> Result<Vec<bool>, StoreError> {
-    let mut comparison = LineComparison { reader, changed_ids: HashSet::new() };
+    let mut comparison =
+        LineComparison { reader, changed_ids: HashSet::new(), owners: HashMap::new() };
     match change {
         // An earlier log has Hide in the date, which a line is yet to get.
         _ if version < LogVersion::HIDDEN_ITEMS => Ok(Vec::new()),

@@ -246,16 +246,14 @@ mod tests {
     /// Measures 300 items of ten kinds. Their vectors are noise, plus `signal` in the direction of their kind.
     fn measure(signal: f32, has_categories: bool) -> f32 {
         let noise = Matrix::from_seed(300, 16, 1);
-        let describe = |number: usize| {
+        let items = (0..300).map(|number: usize| {
             let mut vector = noise.row(number).unwrap().to_vec();
             vector[number % 10] += signal;
             let category = Vec::from_iter(has_categories.then(|| format!("kind {}", number % 10)));
             v1::Item { item: number.to_string(), vector, category, ..v1::Item::default() }
-        };
+        });
         let space = VectorSpace::new("default", 16, Metric::Cosine).unwrap();
-        ItemCatalog::standalone(Some(&space), (0..300).map(describe).collect())
-            .view()
-            .vector_share()
+        ItemCatalog::standalone(Some(&space), items.collect()).view().vector_share()
     }
 
     #[test]
@@ -280,15 +278,13 @@ mod tests {
     fn measure_titled(title: impl Fn(usize) -> String) -> f32 {
         let centers = Matrix::from_seed(100, 32, 2);
         let noise = Matrix::from_seed(300, 32, 1);
-        let describe = |number: usize| {
+        let items = (0..300).map(|number: usize| {
             let mut vector = centers.row(number % 100).unwrap().to_vec();
             bailiwick_core::math::add_scaled(&mut vector, noise.row(number).unwrap(), 0.4);
             let title = title(number);
             v1::Item { item: number.to_string(), title, vector, ..v1::Item::default() }
-        };
+        });
         let space = VectorSpace::new("default", 32, Metric::Cosine).unwrap();
-        ItemCatalog::standalone(Some(&space), (0..300).map(describe).collect())
-            .view()
-            .vector_share()
+        ItemCatalog::standalone(Some(&space), items.collect()).view().vector_share()
     }
 }

@@ -4,9 +4,9 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
-use bailiwick_ann::{AnnError, LiveIndex, VectorSpace};
+use bailiwick_ann::{AnnError, IndexVectors, LiveIndex, VectorSpace};
 use bailiwick_core::ids::{ItemId, UnixMillis};
 use bailiwick_core::ranking::{AttributeFilter, ExpiryFilter, ItemIndex, ItemLookup, ItemMetadata};
 use bailiwick_learning::TextIndex;
@@ -19,12 +19,13 @@ use bailiwick_raft::store::priority::assert_foreground;
 use bytes::Bytes;
 use parking_lot::{RwLock, RwLockReadGuard, RwLockUpgradableReadGuard, RwLockWriteGuard};
 
-use super::inner::{CatalogState, NEVER_OPEN, date_item};
+use super::dated_items::{SortTime, date_item};
+use super::inner::{CatalogState, NEVER_OPEN};
 use super::key::CatalogKey;
 use super::recency::date_for_recency;
 use super::records;
 use super::series::SeriesIndex;
-use super::{AttributeCounts, AttributeMask, CatalogBinding, FormerIds, PassingItems};
+use super::{AttributeCounts, AttributeMask, CatalogBinding, FormerIds, IndexFolder, PassingItems};
 use crate::models::{ServedLists, ServedModel};
 
 /// The number of records read at a time when the catalog is loaded.
@@ -43,15 +44,28 @@ pub enum VectorIndexError {
 /// The catalog of one node. Readers share it. Only the group's state machine changes it.
 #[derive(Default)]
 pub struct ItemCatalog {
-    state: RwLock<CatalogState>,
+    pub(super) state: RwLock<CatalogState>,
+    folder: Option<Arc<IndexFolder>>,
 }
 
 impl ItemCatalog {
+    /// Creates an empty catalog, which is going to start from the indexes in a folder.
+    pub fn from_folder(folder: Arc<IndexFolder>) -> Self {
+        Self { state: RwLock::default(), folder: Some(folder) }
+    }
+
     /// Returns a consistent view for one request. Writers wait while it exists, so no code may hold it across
     /// an await.
     pub fn view(&self) -> CatalogView<'_> {
         assert_foreground();
-        CatalogView { state: self.state.read(), hidden_from: None }
+        CatalogView { state: self.state.read(), vectors: OnceLock::new(), hidden_from: None }
+    }
+
+    /// Runs work that goes through all items. A writer that waits for an ordinary view makes all later requests wait too.
+    /// During a scan, only the writer waits.
+    pub fn scan<T>(&self, read: impl FnOnce(&CatalogView<'_>) -> T) -> T {
+        let _writers_wait = self.state.upgradable_read();
+        read(&self.view())
     }
 
     /// Returns the view of a caller. For a visitor, no id names an item that is not published yet.
@@ -72,7 +86,7 @@ impl ItemCatalog {
 
     /// Returns the vector index, once the catalog has a first vector.
     pub fn vector_index(&self) -> Option<Arc<LiveIndex>> {
-        self.view().state.vector_index.clone()
+        self.view().state.vectors.index().cloned()
     }
 
     /// Returns the latest generation of the index that the group has published.
@@ -111,26 +125,26 @@ impl ItemCatalog {
             state.put_item(records::item_to_stored(record));
         }
         state.resolve_former_ids();
-        Self { state: RwLock::new(state) }
+        Self { state: RwLock::new(state), folder: None }
     }
 
     pub(super) fn apply_changes(&self, changed: &[(Bytes, Option<Bytes>)], applied: u64) {
         let mut state = self.state.write();
-        let space_key = CatalogKey::Space.to_bytes();
-        // The vector space must exist before vectors are added to it.
-        for (key, value) in changed.iter().filter(|(key, _)| *key == space_key) {
+        // An item needs the vector space, and the rows with its SKUs.
+        let (first, others): (Vec<_>, Vec<_>) = changed.iter().partition(|(key, _)| {
+            matches!(CatalogKey::from_bytes(key), Some(CatalogKey::Space | CatalogKey::SkuPart(_)))
+        });
+        for (key, value) in first {
             state.apply_record(key, value.as_ref());
         }
         // Other records, such as the private attributes, must take effect together with the items of their batch.
         let can_pause = changed.iter().all(|(key, _)| {
             matches!(
                 CatalogKey::from_bytes(key),
-                Some(CatalogKey::Item(_) | CatalogKey::SkuOwner(_))
+                Some(CatalogKey::Item(_) | CatalogKey::SkuPart(_) | CatalogKey::SkuOwner(_))
             )
         });
-        for (count, (key, value)) in
-            (1_usize..).zip(changed.iter().filter(|(key, _)| *key != space_key))
-        {
+        for (count, (key, value)) in (1_usize..).zip(others) {
             state.apply_record(key, value.as_ref());
             if can_pause
                 && count.is_multiple_of(RECORDS_PER_LOCK)
@@ -145,26 +159,22 @@ impl ItemCatalog {
 
     /// Reads the catalog again from the group's records. After an error, the catalog is as before.
     pub(super) fn reload(&self, reader: &StateReader, applied: u64) -> Result<(), StoreError> {
-        let mut fresh = CatalogState::default();
-        let kinds = [
-            CatalogKey::Space,
-            CatalogKey::Generation,
-            CatalogKey::PrivateAttributes,
+        let mut fresh = CatalogState { sort_time: SortTime::AfterLoading, ..Default::default() };
+        for kind in [CatalogKey::Space, CatalogKey::Generation, CatalogKey::PrivateAttributes] {
+            load_records(kind, reader, &mut fresh)?;
+        }
+        if let Some(folder) = &self.folder {
+            folder.open_indexes(&mut fresh);
+        }
+        for kind in [
+            CatalogKey::SkuPart(""),
             CatalogKey::Item(""),
             CatalogKey::SensitiveId(""),
             CatalogKey::NamedRow(""),
-        ];
-        for prefix in kinds.map(CatalogKey::to_bytes) {
-            let mut after: Option<Bytes> = None;
-            loop {
-                let page = reader.scan_prefix(&prefix, after.as_deref(), RECORDS_PER_PAGE)?;
-                let Some(last) = page.last() else { break };
-                after = Some(last.key.clone());
-                for stored in &page {
-                    fresh.apply_record(&stored.key, Some(&stored.value));
-                }
-            }
+        ] {
+            load_records(kind, reader, &mut fresh)?;
         }
+        fresh.finish_loading();
         fresh.resolve_former_ids();
         fresh.applied_index = applied;
         let mut state = self.state.write();
@@ -172,12 +182,31 @@ impl ItemCatalog {
         fresh.lists = state.lists.as_ref().map(|lists| CatalogBinding::new(lists.shared(), &fresh));
         fresh.revision = state.revision + 1;
         fresh.content_revision = state.content_revision + 1;
-        *state = fresh;
+        let old = std::mem::replace(&mut *state, fresh);
+        // Freeing a large catalog takes a while, so requests go on first.
+        drop((state, old));
         Ok(())
     }
 }
 
-fn begin_change(
+fn load_records(
+    kind: CatalogKey<'_>,
+    reader: &StateReader,
+    state: &mut CatalogState,
+) -> Result<(), StoreError> {
+    let prefix = kind.to_bytes();
+    let mut after: Option<Bytes> = None;
+    loop {
+        let page = reader.scan_prefix(&prefix, after.as_deref(), RECORDS_PER_PAGE)?;
+        let Some(last) = page.last() else { return Ok(()) };
+        after = Some(last.key.clone());
+        for stored in &page {
+            state.apply_record(&stored.key, Some(&stored.value));
+        }
+    }
+}
+
+pub(super) fn begin_change(
     state: RwLockUpgradableReadGuard<'_, CatalogState>,
 ) -> RwLockWriteGuard<'_, CatalogState> {
     let mut state = RwLockUpgradableReadGuard::upgrade(state);
@@ -189,6 +218,7 @@ fn begin_change(
 /// The catalog at one moment.
 pub struct CatalogView<'a> {
     state: RwLockReadGuard<'a, CatalogState>,
+    vectors: OnceLock<Option<IndexVectors>>,
     /// The first time of publication that the caller must not know of.
     hidden_from: Option<UnixMillis>,
 }
@@ -213,7 +243,7 @@ impl CatalogView<'_> {
 
     /// Returns the index of the item with exactly this id, although that may be another item's former id.
     pub(super) fn find_own_index(&self, item: &ItemId) -> Option<ItemIndex> {
-        self.state.index_by_item.get(item).copied()
+        self.state.items.find_index(item)
     }
 
     fn find_present_sku_owner(&self, sku: &ItemId) -> Option<&ItemId> {
@@ -363,24 +393,22 @@ impl CatalogView<'_> {
 
     /// Returns all items with their indices.
     pub fn iter_items(&self) -> impl Iterator<Item = (ItemIndex, &ItemMetadata)> + '_ {
-        (0..)
-            .zip(&self.state.entries)
-            .filter_map(|(index, entry)| Some((index, &entry.as_ref()?.metadata)))
+        self.state.items.iter()
     }
 
     /// Returns the number of items.
     pub fn len(&self) -> usize {
-        self.state.item_count
+        self.state.items.len()
     }
 
     /// Returns whether there is no item.
     pub fn is_empty(&self) -> bool {
-        self.state.item_count == 0
+        self.len() == 0
     }
 
     /// Returns the vector index, once the catalog has a first vector.
     pub fn vector_index(&self) -> Option<&LiveIndex> {
-        self.state.vector_index.as_deref()
+        self.state.vectors.index().map(Arc::as_ref)
     }
 
     /// Returns the served model. It includes items below the floor; [`CatalogView::model_number`] masks those.
@@ -418,7 +446,7 @@ impl CatalogView<'_> {
 
     /// Returns the mean of the items' own vectors.
     pub fn mean_vector(&self) -> Vec<f32> {
-        self.state.vector_sum.mean()
+        self.state.vectors.mean()
     }
 
     /// Returns the share that uploaded vectors have earned in `similar`, beside the items' texts.
@@ -448,6 +476,11 @@ impl CatalogView<'_> {
         self.state.content_revision
     }
 
+    /// Returns a number that rises with each item whose texts or vector change.
+    pub fn change_count(&self) -> usize {
+        self.state.change_count
+    }
+
     /// Returns the number of items that are available.
     pub(crate) fn count_available(&self) -> usize {
         self.state.columns.count_available()
@@ -461,7 +494,7 @@ impl CatalogView<'_> {
 
 impl ItemLookup for CatalogView<'_> {
     fn metadata(&self, index: ItemIndex) -> Option<&ItemMetadata> {
-        self.state.entries.get(index as usize)?.as_ref().map(|entry| &entry.metadata)
+        self.state.items.get(index).map(|entry| &entry.metadata)
     }
 
     fn open_since(&self, index: ItemIndex) -> Option<UnixMillis> {
@@ -477,7 +510,8 @@ impl ItemLookup for CatalogView<'_> {
     }
 
     fn vector(&self, index: ItemIndex) -> Option<&[f32]> {
-        self.state.entries.get(index as usize)?.as_ref()?.vector.as_deref()
+        let vectors = self.vectors.get_or_init(|| self.vector_index().map(LiveIndex::read_vectors));
+        vectors.as_ref()?.get(index)
     }
 
     /// Returns the served model's vector of an item, or the item's own vector if no model is served. Vectors of
@@ -500,6 +534,22 @@ mod tests {
 
     use super::super::testing::test_item;
     use super::*;
+
+    #[test]
+    fn a_writer_that_waits_for_a_scan_holds_up_no_request() {
+        let catalog = ItemCatalog::default();
+        catalog.scan(|_| {
+            std::thread::scope(|scope| {
+                let wait = std::time::Duration::from_millis(50);
+                let state = &catalog.state;
+                let writer = scope.spawn(move || state.try_write_for(wait).is_some());
+                while !writer.is_finished() {
+                    assert!(catalog.state.try_read().is_some());
+                }
+                assert!(!writer.join().unwrap());
+            });
+        });
+    }
 
     #[test]
     fn a_catalog_stays_whole_when_its_rows_can_t_be_read() {

@@ -115,7 +115,7 @@ impl<'a> SlateExplainer<'a> {
         Some(v1::RankedItem {
             item: metadata.id.as_str().into(),
             score: f64::from(item.score),
-            title: metadata.title.clone(),
+            title: metadata.title.to_string(),
             why,
             attributes,
         })

@@ -341,7 +341,7 @@ impl<'a> RankingPlan<'a> {
         let has_candidates = query.candidates.is_some();
         let mut sources: Vec<Box<dyn CandidateSource>> = Vec::new();
 
-        // The source that fills the slate searches all items. It comes first, so that the others know if few items pass.
+        // The source that fills the slate searches all items. It stands first, so that the others know if few items pass.
         if let Some(candidates) = &query.candidates {
             sources.push(Box::new(CallerOrderSource::new(ids_to_indices(catalog, candidates))));
         }

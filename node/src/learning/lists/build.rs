@@ -7,6 +7,7 @@ use bailiwick_core::limits::LEADING_POPULAR_ITEMS_MAX;
 use bailiwick_core::policy::PrivacyThresholds;
 use bailiwick_core::ranking::{Blends, ItemLookup as _, tag_to_language_key};
 use bailiwick_learning::{DomainLists, ItemNumbering, Purchase, TimedHistory, count_test_items};
+use bailiwick_node_ranking::catalog::CatalogView;
 use bailiwick_node_ranking::models::ServedLists;
 use bailiwick_node_ranking::recommend::{
     BlendTrainingData, OrderTrainingData, choose_order_priors,
@@ -71,6 +72,22 @@ fn build_from_all_users(
     Ok(lists)
 }
 
+/// Returns the items, the latest publication first, and the served blends. Without a publication, an upload after
+/// the catalog's first ones dates an item.
+fn list_catalog(catalog: &CatalogView<'_>) -> (Vec<ListedItem>, Blends) {
+    let items = catalog.newest_items().filter_map(|row| Some((row, catalog.metadata(row)?)));
+    let items = items.filter(|(_, item)| !catalog.is_replaced(&item.id));
+    let filled_at = catalog.filled_at();
+    let items = items.map(|(row, item)| ListedItem {
+        id: item.id.clone(),
+        date: item.published.or(item.added.filter(|at| *at > filled_at)),
+        kind: catalog.name_kind(row),
+        language: item.language.as_deref().map(tag_to_language_key),
+        is_sensitive: item.is_sensitive,
+    });
+    (items.collect(), catalog.served_lists().map(|lists| lists.blends).unwrap_or_default())
+}
+
 impl FederatedLearning {
     /// Reads the counters of each group.
     pub(in crate::learning) async fn collect_counts(
@@ -128,7 +145,7 @@ impl FederatedLearning {
         scope: CountScope,
     ) -> Result<ListSources, Failure> {
         let read_catalog = |learning: &Self| {
-            let (items, blends) = learning.read_catalog();
+            let (items, blends) = learning.catalog.scan(list_catalog);
             let numbering = ItemNumbering::new(items.iter().map(|item| item.id.clone()).collect());
             Ok((items, blends, Arc::new(numbering)))
         };
@@ -166,23 +183,6 @@ impl FederatedLearning {
         let mixer = self.prepare_mixer(&numbering);
         let lists = ServedLists { numbering, lists, trends, blends, stamp, unmixed: None };
         Ok(ListsDraft { lists, items, users, counts, release, mixer, needs_order_lesson: false })
-    }
-
-    /// Returns the items, the latest publication first, and the served blends. Without a publication, an upload after
-    /// the catalog's first ones dates an item.
-    fn read_catalog(&self) -> (Vec<ListedItem>, Blends) {
-        let catalog = self.catalog.view();
-        let items = catalog.newest_items().filter_map(|row| Some((row, catalog.metadata(row)?)));
-        let items = items.filter(|(_, item)| !catalog.is_replaced(&item.id));
-        let filled_at = catalog.filled_at();
-        let items = items.map(|(row, item)| ListedItem {
-            id: item.id.clone(),
-            date: item.published.or(item.added.filter(|at| *at > filled_at)),
-            kind: catalog.name_kind(row),
-            language: item.language.as_deref().map(tag_to_language_key),
-            is_sensitive: item.is_sensitive,
-        });
-        (items.collect(), catalog.served_lists().map(|lists| lists.blends).unwrap_or_default())
     }
 
     /// Learns the blends of all occasions. Computes for long.

@@ -244,7 +244,7 @@ impl FederatedLearning {
             let catalog = self.catalog.view();
             let item = catalog.find_index(item).and_then(|row| catalog.metadata(row));
             let language = item.and_then(|item| item.language.as_deref()).map(tag_to_language_key);
-            (language, item.and_then(|item| item.origin.clone()))
+            (language, item.and_then(|item| item.origin.as_deref().map(str::to_owned)))
         };
         ItemGroups(numbering.item_ids().iter().map(read).collect())
     }

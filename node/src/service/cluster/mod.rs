@@ -17,6 +17,7 @@ use bailiwick_net::grpc::PeerInfo;
 use bailiwick_net::{Mesh, rpc};
 use bailiwick_node_cluster::control::{ControlState, ControlView};
 use bailiwick_node_cluster::replication::{HolderPlanner, PeerStatuses, RaftGroup, RaftGroups};
+use bailiwick_node_ranking::catalog::ItemCatalog;
 use bailiwick_node_users::crypto::KeyRing as _;
 use bailiwick_node_users::event_buffer::EventBuffer;
 use bailiwick_proto::edge::node_server::Node;
@@ -56,6 +57,7 @@ pub struct ClusterService {
     pub(crate) order: Arc<DomainOrder>,
     /// True once the node has offered the cluster the packs of its `policies_dir`.
     pub(crate) has_stated_packs: AtomicBool,
+    pub(crate) catalog: Arc<ItemCatalog>,
     pub(crate) planner: Arc<HolderPlanner>,
     pub(crate) event_buffer: Arc<EventBuffer>,
 }
@@ -268,9 +270,6 @@ impl ClusterService {
         warnings.extend(tokens.find_guest_advice());
         warnings
             .extend(tokens.find_users_advice(view.ledger.list_server_keys(self.context.domain())));
-        warnings.extend(
-            tokens.find_service_advice(view.ledger.list_server_keys(self.context.domain())),
-        );
         warnings.extend(self.machine.upkeep.describe_versions());
         warnings.extend(self.machine.upkeep.describe_conditions());
         let mut whole =

@@ -46,7 +46,7 @@ impl ClusterService {
         node.domain == own.domain && warm.iter().all(|((), peer)| peer != node)
     }
 
-    /// Ends the warm-up, once this node has all groups that it should have.
+    /// Ends the warm-up, once this node has all groups that it should have, and an index of the vectors.
     pub(crate) async fn warm_up(self: Arc<Self>) {
         let own = self.context.identity.node_id();
         for id in self.machine.config.list_groups(&own.domain) {
@@ -71,10 +71,16 @@ impl ClusterService {
                 sleep(POLL_INTERVAL).await;
             }
         }
-        while self.order.awaits_leases() {
+        while self.order.awaits_leases() || self.awaits_index() {
             sleep(POLL_INTERVAL).await;
         }
         self.machine.is_warm.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns whether searches scan many vectors, because no index has been opened, fetched or built yet.
+    fn awaits_index(&self) -> bool {
+        let index = self.catalog.vector_index();
+        index.is_some_and(|index| index.generation() == 0 && index.needs_merge())
     }
 }
 

@@ -97,6 +97,6 @@ impl UserService {
         let item = item.parse().ok()?;
         let catalog = self.events.catalog.view_for(AttributeAccess::Public, self.context.now());
         let row = catalog.find_index(&item)?;
-        Some(catalog.metadata(row)?.title.clone()).filter(|title| !title.trim().is_empty())
+        Some(catalog.metadata(row)?.title.to_string()).filter(|title| !title.trim().is_empty())
     }
 }

@@ -55,7 +55,7 @@ impl UserService {
         for item in request.items {
             let row = item.parse().ok().and_then(|id| catalog.find_index(&id));
             if let Some(metadata) = row.and_then(|row| catalog.metadata(row)) {
-                facts.titles.insert(item, metadata.title.clone());
+                facts.titles.insert(item, metadata.title.to_string());
             }
         }
         Ok(facts)

@@ -261,7 +261,7 @@ impl EventService {
             return Ok(Arc::clone(dues));
         }
         let catalog = Arc::clone(&self.catalog);
-        let dues = self.offload.call(move || CreatorDues::from_catalog(&catalog.view())).await;
+        let dues = self.offload.call(move || catalog.scan(CreatorDues::from_catalog)).await;
         let dues =
             Arc::new(dues.map_err(|error| Failure::new(ErrorKind::Broken, error.to_string()))?);
         *self.traffic_allocation.dues.lock() = Some((built_ms, Arc::clone(&dues)));

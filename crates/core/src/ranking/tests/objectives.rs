@@ -21,7 +21,7 @@ impl Few {
         for ((metadata, _), (bits, creator, days)) in self.items.iter_mut().zip(looks) {
             let chosen = CATEGORIES.iter().enumerate().filter(|(at, _)| bits >> at & 1 == 1);
             metadata.category = chosen.map(|(_, name)| (*name).to_owned()).collect();
-            metadata.creator = CREATORS.get(*creator).map(|name| (*name).to_owned());
+            metadata.creator = CREATORS.get(*creator).map(|name| (*name).into());
             metadata.published = Some(UnixMillis(-days * DAY_MS));
         }
         self

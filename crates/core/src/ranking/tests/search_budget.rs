@@ -73,3 +73,44 @@ fn a_filter_that_matches_nothing_costs_one_search() {
     let ranking = rank_items(&rules(&[], 10), &sources, &filters, &scorer(), &Few::plain(300));
     assert_eq!((ranking.items.len(), looked_at.get()), (0, 300));
 }
+
+/// A source of filler, which counts its searches.
+struct Filler(Rc<Cell<usize>>);
+
+impl CandidateSource for Filler {
+    fn name(&self) -> &'static str {
+        "b"
+    }
+
+    fn required_signals(&self) -> SignalSet {
+        SignalSet::default()
+    }
+
+    fn only_fills(&self) -> bool {
+        true
+    }
+
+    fn find_candidates(
+        &self,
+        wanted: usize,
+        filter: &ItemFilter<'_>,
+    ) -> Result<Vec<(ItemIndex, SourceScore)>, SourceError> {
+        self.0.set(self.0.get() + 1);
+        Walking.find_candidates(wanted, filter)
+    }
+}
+
+#[test]
+fn filler_is_searched_only_if_the_other_sources_find_few_items() {
+    for (found_count, expected_searches) in [(3, 1), (300, 0)] {
+        let searches = Rc::new(Cell::new(0));
+        let bring = move |wanted: usize, _: &dyn Fn(ItemIndex) -> bool| {
+            (0..found_count).take(wanted).map(|index| (index, 1.0)).collect()
+        };
+        let other = Making { bring: &bring, opinion: |_| None, reason: |_| None };
+        let sources: [Box<dyn CandidateSource + '_>; 2] =
+            [Box::new(Filler(searches.clone())), Box::new(other)];
+        let ranking = rank_items(&rules(&[], 10), &sources, &[], &scorer(), &Few::plain(300));
+        assert_eq!((ranking.items.len(), searches.get()), (10, expected_searches));
+    }
+}

@@ -1,11 +1,11 @@
-//! The errors of importing and publishing a generation.
+//! The errors of saving, opening and sharing an index.
 
 use bailiwick_ann::AnnError;
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_proto::failure::Failure;
 use bailiwick_raft::store::StoreError;
 
-/// The error for a generation that was not imported or not published.
+/// The error for an index that was not saved, opened, imported or published.
 #[derive(Debug, thiserror::Error)]
 pub enum GenerationError {
     /// No peer sent the file.
@@ -23,8 +23,8 @@ pub enum GenerationError {
     /// The disk failed.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// The file is complete, but does not match its manifest.
-    #[error("the file does not match its manifest: {0}")]
+    /// The file has not the expected content.
+    #[error("the file can't be used: {0}")]
     WrongContent(&'static str),
     /// The catalog was reloaded in the meantime. Its rows have other numbers now.
     #[error("the catalog was reloaded in the meantime")]

@@ -13,9 +13,11 @@ use bailiwick_ann::{IndexOptions, LiveIndex, MergeReport};
 use bailiwick_core::ids::{ItemId, NodeName};
 use bailiwick_core::ranking::{ItemIndex, ItemLookup as _};
 use bailiwick_proto::store::{GenerationItems, GenerationManifest};
+use bailiwick_raft::store::StoreError;
 use prost::Message as _;
 
 use crate::blobs::{BlobId, BlobStore};
+use crate::catalog::saved::decode_item_ids;
 use crate::catalog::{CatalogView, FORMAT, ItemCatalog, space_to_record};
 
 /// The number of items looked up under one lock. Writers of the catalog wait no longer than for these.
@@ -62,8 +64,8 @@ fn item_ids_to_indices(
     })
 }
 
-/// Writes the catalog's index to a file in the blob store. Returns the manifest, which names `node` as the
-/// source. Blocks on the disk.
+/// Writes the catalog's index to a file in the blob store, and lets the index search that file from now on. Returns the
+/// manifest, which names `node` as the source. Blocks on the disk.
 pub fn write_generation_file(
     catalog: &ItemCatalog,
     index: &LiveIndex,
@@ -78,7 +80,15 @@ pub fn write_generation_file(
     index.save_with_note(&temp_path, log_index, |indices| {
         GenerationItems { items: indices_to_item_ids(catalog, index, indices) }.encode_to_vec()
     })?;
+    // After a reload the note names no item, and the file must not displace an earlier one.
+    if !catalog.vector_index().is_some_and(|current| std::ptr::eq(&*current, index)) {
+        std::fs::remove_file(&temp_path).map_err(StoreError::io("remove", &temp_path))?;
+        return Err(GenerationError::Reloaded);
+    }
     let BlobId { sha256, length } = store.commit_temp_file(&temp_path)?;
+    let path = store.blob_path(&sha256);
+    let saved = LiveIndex::open_mapped(&path, index.space(), IndexOptions::default(), None)?;
+    index.switch_to_saved(saved.index)?;
     Ok(GenerationManifest {
         format: FORMAT,
         sha256: sha256.to_vec(),
@@ -102,8 +112,7 @@ pub fn import_generation_file(
     if opened.file_info.stamp != manifest.log_index {
         return Err(GenerationError::WrongContent("it goes up to another log index"));
     }
-    let items = GenerationItems::decode(opened.note.as_slice());
-    let items = items.map_err(|_| GenerationError::WrongContent("its items can't be read"))?.items;
+    let items = decode_item_ids(&opened.note)?;
     let indices = item_ids_to_indices(catalog, index, &items)?;
     Ok(index.import_generation(opened.index, &indices)?)
 }

@@ -166,5 +166,5 @@ fn a_restore_to_an_earlier_time_keeps_later_marks() {
     assert!(!is_recommended(&replica));
     let view = replica.catalog.view_for(AttributeAccess::Public, NOW);
     assert_eq!(view.find_index(&"pot".parse().unwrap()), None);
-    assert_eq!(view.metadata(0).unwrap().title, "Pot");
+    assert_eq!(&*view.metadata(0).unwrap().title, "Pot");
 }

@@ -116,7 +116,7 @@ impl BlendTrainingData<'_> {
         if has_short_lives {
             self.cases.drain(..self.cases.len().saturating_sub(SHORT_LIVED_CASES_MAX));
         }
-        let lists = catalog.view().bind_lists(Arc::clone(&self.lists));
+        let lists = catalog.scan(|view| view.bind_lists(Arc::clone(&self.lists)));
         let mut trials = OCCASIONS.map(|_| BlendTrial::default());
         let mut trends = ItemTrends::default();
         let mut trends_until = UnixMillis(i64::MIN);

@@ -66,7 +66,7 @@ impl OrderTrainingData {
     }
 
     fn learn_blend(&self, occasion: Occasion, prior: Blend, catalog: &ItemCatalog) -> Blend {
-        let lists = catalog.view().bind_lists(Arc::clone(&self.lists));
+        let lists = catalog.scan(|view| view.bind_lists(Arc::clone(&self.lists)));
         let mut trial = OrderTrial { occasion, cases: BlendTrial::default() };
         for order in &self.orders {
             // Writers wait for a view, so each order has its own.

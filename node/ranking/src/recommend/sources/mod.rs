@@ -263,8 +263,14 @@ impl InterestSource<'_> {
         let interests = self.interests;
 
         item.list_categories().iter().any(|category| interests.categories.contains(category))
-            || item.creator.as_ref().is_some_and(|creator| interests.creators.contains(creator))
-            || item.language.as_ref().is_some_and(|tag| interests.languages.contains(tag))
+            || item
+                .creator
+                .as_deref()
+                .is_some_and(|own| interests.creators.iter().any(|it| it == own))
+            || item
+                .language
+                .as_deref()
+                .is_some_and(|own| interests.languages.iter().any(|it| it == own))
     }
 }
 
@@ -316,6 +322,9 @@ impl CandidateSource for InterestSource<'_> {
     }
 }
 
+/// The number of passing items from which other sources usually fill a slate.
+const MANY_ITEMS_MIN: usize = 4096;
+
 /// The editors' choice, then the newest items. This source needs no user data.
 pub(super) struct EditorialSource<'a> {
     /// Whether the newest items follow. Otherwise the caller's order fills the slate.
@@ -335,6 +344,12 @@ impl CandidateSource for EditorialSource<'_> {
 
     fn searches_all_items(&self) -> bool {
         self.fills
+    }
+
+    /// If few items pass, the source comes first, so that the others need to search only what it has found.
+    fn only_fills(&self) -> bool {
+        let count = self.passing.map_or(self.catalog.count_available(), PassingItems::count);
+        self.fills && count >= MANY_ITEMS_MIN && self.catalog.editorial_items().next().is_none()
     }
 
     fn find_candidates(&self, wanted: usize, filter: &ItemFilter<'_>) -> CandidateResult {

@@ -95,24 +95,20 @@ fn a_change_of_price_or_stock_keeps_the_cache_and_shows_no_wrong_item() {
         ..item(number)
     }));
     let revision = replica.catalog.view().content_revision();
-    let decision = decided(agreeing());
     let history = liked(&[1, 2, 3]).into();
-    let popular = PopularItems::default();
-    let rank = |replica: &CatalogReplica, asked| {
-        let [kept, fresh] = rank_twice(&replica.catalog, &history, &popular, &decision, asked, &[]);
-        assert!(kept == fresh);
-        kept.items.iter().map(|item| item.index).collect::<Vec<_>>()
-    };
     let cheap = json!({"filter": {"attributes": {"price": {"max": 5}}}});
-    let best = rank(&replica, json!({}))[0];
+    let best = rank_cached(&replica, &history, json!({}))[0];
     let id = replica.catalog.view().metadata(best).unwrap().id.to_string();
-    assert!(rank(&replica, cheap.clone()).is_empty());
+    assert!(rank_cached(&replica, &history, cheap.clone()).is_empty());
 
     for (price, is_available) in [(3, true), (3, false), (3, true), (9, true)] {
         let change = json!({"item": id, "available": is_available, "attributes": {"price": price}});
         assert_eq!(replica.patch_item(change), None);
-        assert_eq!(rank(&replica, json!({})).contains(&best), is_available);
-        assert_eq!(rank(&replica, cheap.clone()) == [best], is_available && price <= 5);
+        assert_eq!(rank_cached(&replica, &history, json!({})).contains(&best), is_available);
+        assert_eq!(
+            rank_cached(&replica, &history, cheap.clone()) == [best],
+            is_available && price <= 5
+        );
     }
     assert_eq!(replica.catalog.view().content_revision(), revision);
     for change in
@@ -124,4 +120,17 @@ fn a_change_of_price_or_stock_keeps_the_cache_and_shows_no_wrong_item() {
         assert_eq!(replica.patch_item(change), None);
         assert!(replica.catalog.view().content_revision() > before);
     }
+}
+
+/// Returns the result for a cached history, which must equal that for a fresh one.
+fn rank_cached(
+    replica: &CatalogReplica,
+    history: &CachedHistory,
+    asked: serde_json::Value,
+) -> Vec<u32> {
+    let decision = decided(agreeing());
+    let popular = PopularItems::default();
+    let [kept, fresh] = rank_twice(&replica.catalog, history, &popular, &decision, asked, &[]);
+    assert!(kept == fresh);
+    kept.items.iter().map(|item| item.index).collect()
 }
