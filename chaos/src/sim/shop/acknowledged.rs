@@ -1,15 +1,18 @@
 //! The shop's acknowledged writes, and the search for those that are lost.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use bailiwick_proto::routes::Operation as Route;
 use http::StatusCode;
 use serde_json::{Value, json};
+use tokio::time::sleep;
 
 use super::calls::{ShopCaller, list_at, text_at};
 use super::{GERMANY, HOMES, NAMES, Shop, ShopHost, UserHome};
 use crate::sim::observe::PromiseViolation;
 
+const DELIVERY_SECONDS_MAX: u32 = 120;
 /// The parts of an export that are stored. The others are made for each answer, or are one node's own.
 const STORED_PARTS: [&str; 9] = [
     "/consent/consent",
@@ -28,6 +31,10 @@ const STORED_PARTS: [&str; 9] = [
 pub(super) enum AcknowledgedWrite {
     /// The SKU or the former id belongs to this item, in every domain.
     Sku { item: String },
+    /// The id is sensitive, although its item may be deleted.
+    SensitiveMark,
+    /// The user has withdrawn their consent in the file of a former home.
+    MovedRefusal { home: UserHome },
     /// The row is defined, in every domain.
     NamedRow,
     /// One of these users has an event about the item, and none has it twice.
@@ -75,6 +82,28 @@ impl<H: ShopHost> Shop<H> {
         Ok(list_at(&export, "/events").iter().filter(is_counted).count())
     }
 
+    /// Stores an item without its marks, as a feed would, and deletes it again.
+    async fn look_for_mark(&self, id: &str) -> Result<(), String> {
+        let staff = self.staff(GERMANY);
+        self.offer(&staff, Route::PutItems, "", json!([{"item": id, "title": id}])).await;
+        let item = self.read(&staff, Route::GetItem, id).await?;
+        self.offer(&staff, Route::DeleteItem, id, Value::Null).await;
+        if list_at(&item, "/sensitive").is_empty() { Err(format!("it is {item}")) } else { Ok(()) }
+    }
+
+    /// A former home delivers a refusal in the background.
+    async fn wait_for_refusal(&self, name: &str, home: UserHome) -> Result<(), String> {
+        let user = self.user(name, home);
+        for _ in 0..DELIVERY_SECONDS_MAX {
+            let export = self.read(&user, Route::ExportLocal, "").await?;
+            if text_at(&export, "/consent/consent") == "withdrawn" {
+                return Ok(());
+            }
+            sleep(Duration::from_secs(1)).await;
+        }
+        Err(format!("the refusal has not reached {}", home.domain))
+    }
+
     async fn look_for_write(&self, name: &str, write: &AcknowledgedWrite) -> Result<(), String> {
         let require = |holds: bool, message: String| if holds { Ok(()) } else { Err(message) };
         match write {
@@ -85,6 +114,8 @@ impl<H: ShopHost> Shop<H> {
                 }
                 Ok(())
             }
+            AcknowledgedWrite::SensitiveMark => self.look_for_mark(name).await,
+            AcknowledgedWrite::MovedRefusal { home } => self.wait_for_refusal(name, *home).await,
             AcknowledgedWrite::NamedRow => {
                 for home in HOMES {
                     self.read(&self.staff(home), Route::GetRow, name).await?;

@@ -3,9 +3,10 @@
 use bailiwick_proto::routes::Operation as Route;
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use super::acknowledged::AcknowledgedWrite;
+use super::calls::ShopCaller;
 use super::{Shop, ShopHost, pick_home, pick_name};
 
 const DIMENSIONS: usize = 4;
@@ -25,13 +26,14 @@ fn draw_item(takes_vectors: bool, dice: &mut ChaCha8Rng) -> Value {
 fn draw_patch(dice: &mut ChaCha8Rng) -> Value {
     let item = pick_name(dice);
     let other = pick_name(dice);
-    match dice.random_range(0..7) {
+    match dice.random_range(0..8) {
         0 => json!({"item": item, "available": dice.random::<bool>()}),
         1 => json!({"item": item, "skus": [other], "create": true}),
         2 => json!({"item": item, "sku_details": {other: {"available": false}}}),
         3 => json!({"item": item, "available": false, "former_ids": [other], "create": true}),
         4 => json!({"item": item, "former_ids": []}),
         5 => json!({"item": item, "hidden": dice.random::<bool>()}),
+        6 => json!({"item": item, "sensitive": ["health"]}),
         _ => json!({"item": item, "attributes": {other: item}}),
     }
 }
@@ -51,12 +53,37 @@ impl<H: ShopHost> Shop<H> {
         self.demand(&staff, Route::PutShop, "", shop).await?;
         let names = json!({"private_if_new": [format!("cost-{}", round % 3)], "publish": [format!("cost-{}", (round + 1) % 3)]});
         // A catalog that is not upgraded yet refuses this.
-        self.offer(&self.staff(pick_home(dice)), Route::ChangeAttributes, "", names).await;
+        let other = self.staff(pick_home(dice));
+        if self.offer(&other, Route::ChangeAttributes, "", names).await.is_some() {
+            self.delete_sensitive_item(&other, round).await;
+            if round == 1 {
+                self.stock_large_item(&other).await;
+            }
+        }
         let dimensions = if dice.random_ratio(1, 4) { DIMENSIONS * 2 } else { DIMENSIONS };
         self.demand(&staff, Route::ResizeVectors, "", json!({"dimensions": dimensions})).await?;
         self.offer(&staff, Route::DeleteItem, pick_name(dice), Value::Null).await;
         self.offer(&staff, Route::DeleteRow, pick_name(dice), Value::Null).await;
         Some(())
+    }
+
+    /// Writes an item whose SKUs need rows of their own, and changes two of them.
+    async fn stock_large_item(&self, staff: &ShopCaller) -> Option<()> {
+        let details = json!({"attributes": {"care": "x".repeat(2000)}});
+        let skus: Map<_, _> = (0..35).map(|n| (format!("large-{n}"), details.clone())).collect();
+        let item = json!({"item": "large", "title": "Large", "sku_details": skus});
+        self.demand(staff, Route::PutItems, "", json!([item])).await?;
+        self.note_write("large-34", AcknowledgedWrite::Sku { item: "large".into() });
+        let lines = ["large-0", "large-34"].map(|sku| json!({"item": sku, "available": false}));
+        self.demand(staff, Route::PatchItems, "", lines.into()).await.map(drop)
+    }
+
+    async fn delete_sensitive_item(&self, staff: &ShopCaller, round: u64) -> Option<()> {
+        let item = format!("remedy-{round}");
+        let line = json!({"item": item, "title": item, "sensitive": ["health"]});
+        self.demand(staff, Route::PutItems, "", json!([line])).await?;
+        self.note_write(&item, AcknowledgedWrite::SensitiveMark);
+        self.offer(staff, Route::DeleteItem, &item, Value::Null).await.map(drop)
     }
 
     /// Writes an item and a row that no later round touches. It also deletes a SKU and a row of its own.

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::acknowledged::AcknowledgedWrite;
-use super::calls::{ShopCaller, text_at};
+use super::calls::{ShopCaller, list_at, text_at};
 use super::{GERMANY, Shop, ShopHost, TEXAS, UserHome, pick_name};
 
 /// A replica may decide by a consent that is a second old.
@@ -74,6 +74,24 @@ impl<H: ShopHost> Shop<H> {
         let moved = self.demand(&after, Route::MoveHome, "", json!({"from": from.place})).await?;
         if moved.get("done") == Some(&Value::Bool(true)) {
             self.note_event(&name, &[(&name, to)]);
+        }
+        self.refuse_after_move(&format!("refuser-{round}")).await
+    }
+
+    /// Moves a user, whose former home then imports a withdrawal.
+    async fn refuse_after_move(&self, name: &str) -> Option<()> {
+        self.grant_consent(&[&self.user(name, TEXAS)]).await?;
+        let arrival = self.user(name, GERMANY);
+        let moved =
+            self.demand(&arrival, Route::MoveHome, "", json!({"from": TEXAS.place})).await?;
+        if moved.get("done") != Some(&Value::Bool(true)) {
+            return None;
+        }
+
+        let file = json!([{"person": name, "home": TEXAS.place, "consent": "withdrawn"}]);
+        let report = self.demand(&self.staff(TEXAS), Route::ImportEvents, "", file).await?;
+        if list_at(&report, "/unstored_refusals").is_empty() {
+            self.note_write(name, AcknowledgedWrite::MovedRefusal { home: GERMANY });
         }
         Some(())
     }
