@@ -14,7 +14,7 @@ use bailiwick_core::ids::Subject;
 use bailiwick_core::limits;
 use bailiwick_import::{PeopleFile, ReadError};
 use bailiwick_proto::v1;
-use bailiwick_proto::validate::{has_attribute_name, normalize_text};
+use bailiwick_proto::validate::{has_attribute_name, mark_present, normalize_text};
 use clap::{Args, Subcommand};
 use indicatif::{HumanCount, ProgressBar};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -205,6 +205,7 @@ fn mark_public_attributes(item: &v1::Item, private: &[String]) -> Value {
         && !names.is_empty()
     {
         names.retain(|name| !has_attribute_name(private, &normalize_text((*name).clone())));
+        let names = mark_present(names.into_iter().cloned().collect());
         fields.insert("public_attributes".to_owned(), serde_json::json!(names));
     }
     line

@@ -80,9 +80,21 @@ class Publication(ServeStory):
         self.assertNotIn("Secret", json.dumps(self.read_as_staff("items")))
         self.import_items("id,title\nvip,Secret Deal\n")
         self.assertIsNone(self.read_as_visitor("vip"))
-        self.import_items("id,title,status\nvip,Deal,public\n")
+        require(f"{self.edge}/v1/items", "PUT", {"item": "vip", "title": "Secret Deal"}, self.feed)
+        self.assertIsNone(self.read_as_visitor("vip"))
+        self.import_items("id,title,status\nvip,Deal,public\n", "--replace")
         items = require(f"{self.edge}/v1/recommendations", "POST", {"candidates": ["vip"]})["items"]
         self.assertEqual([item["item"] for item in items], ["vip"])
+
+    def test_an_exported_line_publishes_no_attribute_that_was_private(self):
+        self.open_with_feed()
+        line = {"item": "pot", "attributes": {"margin": "63%"}, "public_attributes": [""]}
+        answer = require(f"{self.edge}/v1/items", "PUT", line, self.feed)
+        self.assertIn("import items", answer["errors"][0]["error"])
+        self.assertIsNone(self.read_as_visitor("pot"))
+        self.import_items(json.dumps(line | {"title": "Pot"}))
+        require(f"{self.edge}/v1/items", "PUT", line, self.feed)
+        self.assertEqual(self.read_as_visitor("pot"), {})
 
     def kill_import(self, words, text, has_begun):
         (file := self.root / "large.csv").write_text(text)

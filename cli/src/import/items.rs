@@ -44,6 +44,29 @@ impl ItemSink {
         Self { router, progress, replaces, renames, call_size, upserted: 0, refused, warnings }
     }
 
+    /// Publishes the replaced items that have no time of publication, because a `PUT` without one keeps a draft.
+    async fn end_drafts(
+        &self,
+        rows: &[(u64, v1::PatchItemRequest)],
+        answer: &v1::PutItemsResponse,
+    ) -> Result<(), ImportError> {
+        let stored =
+            (1..).zip(rows).filter(|(at, _)| answer.errors.iter().all(|it| it.line != *at));
+        let patches: Vec<_> = stored
+            .filter(|(_, (_, row))| row.published_at.as_deref() == Some(""))
+            .map(|(_, (_, row))| v1::PatchItemRequest {
+                item: row.item.clone(),
+                published_at: Some(String::new()),
+                ..Default::default()
+            })
+            .collect();
+        if !patches.is_empty() {
+            let _: v1::PutItemsResponse =
+                self.router.send_lines(Method::PATCH, ITEMS_PATH, patches).await?;
+        }
+        Ok(())
+    }
+
     /// Returns `None` if the call has timed out, and smaller ones should follow.
     async fn offer_rows(
         &self,
@@ -60,7 +83,9 @@ impl ItemSink {
                 }
                 item
             });
-            self.router.offer_lines(Method::PUT, ITEMS_PATH, items, &self.call_size).await
+            let answer = self.router.offer_lines(Method::PUT, ITEMS_PATH, items, &self.call_size);
+            let Some(answer) = answer.await? else { return Ok(None) };
+            self.end_drafts(rows, &answer).await.map(|()| Some(answer))
         } else {
             self.router.offer_lines(Method::PATCH, ITEMS_PATH, patches, &self.call_size).await
         }

@@ -6,6 +6,7 @@ use bailiwick_node_ranking::catalog::{self, NewAttributeNames};
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::store::catalog_command::Change;
 use bailiwick_proto::store::{PatchItems, PutItems, StoredItem};
+use bailiwick_proto::validate::AttributeAccess;
 use bailiwick_proto::{v1, validate};
 use bailiwick_raft::types::LogVersion;
 
@@ -32,6 +33,7 @@ impl CatalogService {
         let mut upload = CheckedUpload::default();
         let mut names = NewAttributeNames::new(&self.catalog);
         let rows = upload.check_lines(items, |item| {
+            self.check_exported_attributes(&item)?;
             let record = validate::validate_item(item)?;
             self.check_barred_places(&record)?;
             names.add_item(&record)?;
@@ -41,6 +43,23 @@ impl CatalogService {
             self.catalog_group()?.require_log_version(version)?;
         }
         self.store_upload(upload, Change::PutItems(PutItems { items: rows }), grant).await
+    }
+
+    /// Refuses a line of an export if visitors would see an attribute that was private in its own cluster.
+    fn check_exported_attributes(&self, item: &v1::Item) -> Result<(), Failure> {
+        if item.public_attributes.is_empty() {
+            return Ok(());
+        }
+        let view = self.catalog.view();
+        let mask = view.attribute_mask(AttributeAccess::Public);
+        let of_skus = item.sku_details.values().flat_map(|sku| sku.attributes.keys());
+        let mut names = item.attributes.keys().chain(item.typed_attributes.keys()).chain(of_skus);
+        if names.any(|name| mask.is_visible(name) && !item.public_attributes.contains(name)) {
+            let message = "public_attributes lacks an attribute that is not private here; \
+                 send the file with `bailiwick import items`, which keeps it private";
+            return Err(Failure::invalid_field("public_attributes", message));
+        }
+        Ok(())
     }
 
     pub(super) async fn patch_items(

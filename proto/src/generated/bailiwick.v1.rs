@@ -2493,7 +2493,7 @@ pub struct Item {
     #[prost(bool, optional, tag = "24")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hidden: ::core::option::Option<bool>,
-    /// Only in a file of `bailiwick export items`, for the import: the item's attributes that visitors see. A PUT ignores it.
+    /// Only in a file of `bailiwick export items`, for the import: the item's attributes that visitors see. A PUT refuses to publish another.
     #[prost(string, repeated, tag = "25")]
     #[serde(deserialize_with = "crate::json_field::read_nullable")]
     #[serde(skip_serializing_if = "Vec::is_empty")]
