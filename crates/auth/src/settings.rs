@@ -147,7 +147,7 @@ impl TokenSettings {
     ) -> Result<(), String> {
         let first = self.first_issuer.as_ref().and_then(|name| self.issuers.get_key_value(name));
         if key.users_of.is_empty() {
-            if is_backend_key(key)
+            if stores_users(key)
                 && let Some(advice) = self.find_users_advice(existing)
             {
                 return Err(advice);
@@ -189,7 +189,8 @@ impl TokenSettings {
         self.service.filter(|_| clients.is_none())
     }
 
-    /// Returns the advice to state whose users a login names, if a backend's key is older than the first issuer.
+    /// Returns the advice to state whose users a login names, if a key of a backend or for imports is older than the first
+    /// issuer.
     ///
     /// That key then names other users than the login and new keys do, so a withdrawal or an erasure would miss one of them.
     pub fn find_users_advice<'a>(
@@ -201,7 +202,7 @@ impl TokenSettings {
             return None;
         }
         let is_older = |key: &&ServerKey| !key.is_revoked && key.users_of == OWN_ISSUER;
-        let key = keys.into_iter().filter(is_older).find(|key| is_backend_key(key))?;
+        let key = keys.into_iter().filter(is_older).find(|key| stores_users(key))?;
         Some(format!(
             "the API key {} names other users than the issuer {first}, so a withdrawal through one misses the other: \
              under [tokens], set `users_of = \"{OWN_ISSUER}\"` if equal ids are one person, or else `users_of = \"{first}\"`",
@@ -227,11 +228,12 @@ impl TokenSettings {
     }
 }
 
-/// Returns whether a key stores events or choices for an app. Those of operators and staff have further scopes.
-fn is_backend_key(key: &ServerKey) -> bool {
+/// Returns whether a key imports users, or stores their events or choices for an app. Those of staff have further scopes.
+fn stores_users(key: &ServerKey) -> bool {
     let scopes: Vec<TokenScope> = key.scopes.iter().filter_map(|word| word.parse().ok()).collect();
-    (scopes.contains(&TokenScope::Events) || scopes.contains(&TokenScope::Person))
-        && !scopes.contains(&TokenScope::PolicyRead)
+    let serves_users = scopes.contains(&TokenScope::Events) || scopes.contains(&TokenScope::Person);
+    scopes.contains(&TokenScope::Import)
+        || (serves_users && !scopes.contains(&TokenScope::PolicyRead))
 }
 
 /// The rules for the tokens of one issuer.

@@ -147,7 +147,9 @@ fn a_provider_that_comes_after_a_backend_s_key_must_say_whose_users_it_names() {
         let mut key = create_key("events");
         settings.complete_server_key(&mut key, [&older]).map(|()| key.users_of)
     };
-    assert!(rotate(None, "recommend events").unwrap_err().contains("set `users_of"));
+    for scopes in ["recommend events", "import", "events import policy:read"] {
+        assert!(rotate(None, scopes).unwrap_err().contains("set `users_of"));
+    }
     for users_of in ["bailiwick", "https://login.example"] {
         assert_eq!(rotate(Some(users_of), "events").unwrap(), users_of);
     }
