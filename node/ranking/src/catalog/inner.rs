@@ -148,6 +148,7 @@ impl CatalogState {
     /// Ends a series of changes. If former ids were among them, the model and the lists are bound to the catalog again.
     pub(super) fn resolve_former_ids(&mut self) {
         if self.former_ids.resolve_chains() {
+            self.change_count += 1;
             self.content_revision += 1;
             self.model = self.model.as_ref().map(|model| CatalogBinding::new(model.shared(), self));
             self.lists = self.lists.as_ref().map(|lists| CatalogBinding::new(lists.shared(), self));
@@ -164,6 +165,7 @@ impl CatalogState {
         {
             return;
         }
+        self.change_count += self.items.len();
         for (at, item) in self.items.iter() {
             self.texts.set_item(at, Some(&mask.mask_texts(item)));
         }
@@ -186,6 +188,7 @@ impl CatalogState {
             old.skus == skus
                 && has_same_lookups(&old.metadata, &metadata)
                 && old.metadata.is_sensitive == metadata.is_sensitive
+                && old.metadata.language == metadata.language
         });
         if has_new_vector || !has_same_fields {
             self.content_revision += 1;

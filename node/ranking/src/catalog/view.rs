@@ -180,6 +180,7 @@ impl ItemCatalog {
         let mut state = self.state.write();
         fresh.model = state.model.as_ref().map(|model| CatalogBinding::new(model.shared(), &fresh));
         fresh.lists = state.lists.as_ref().map(|lists| CatalogBinding::new(lists.shared(), &fresh));
+        fresh.change_count += state.change_count + 1;
         fresh.revision = state.revision + 1;
         fresh.content_revision = state.content_revision + 1;
         let old = std::mem::replace(&mut *state, fresh);
@@ -476,7 +477,7 @@ impl CatalogView<'_> {
         self.state.content_revision
     }
 
-    /// Returns a number that rises with each item whose texts or vector change.
+    /// Returns a number that rises with each item that changes, unless only its stock, price or a like attribute does.
     pub fn change_count(&self) -> usize {
         self.state.change_count
     }

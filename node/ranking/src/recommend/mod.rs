@@ -62,7 +62,6 @@ use bailiwick_core::ranking::{
 use bailiwick_core::report::CreatorDebts;
 use bailiwick_core::rng::CounterRng;
 use bailiwick_proto::validate::{RecommendQuery, RowKind};
-use parking_lot::Mutex;
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::block_in_place;
 
@@ -164,20 +163,14 @@ fn rank_catalog(input: &RecommendationInput<'_>, catalog: &CatalogView<'_>) -> R
     })
 }
 
-/// Runs a ranking. If rankings of a large catalog could occupy all threads, the calling thread first hands its other tasks
-/// to another one. Raft's heartbeats are among them, and a late heartbeat would cost this node the leadership of its
-/// groups. A single ranking saves itself that, because waking a thread takes a tenth of its time.
+/// Runs a ranking. In a large catalog, the calling thread first hands its other tasks to another thread. Raft's
+/// heartbeats are among them, and a late heartbeat would cost this node the leadership of its groups.
 fn run_ranking<T>(catalog_len: usize, ranking: impl FnOnce() -> T) -> T {
-    static UNASSISTED_RANKING: Mutex<()> = Mutex::new(());
-
     if catalog_len >= LONG_RANKING_ITEMS_MIN
         && let Ok(runtime) = Handle::try_current()
         && runtime.runtime_flavor() == RuntimeFlavor::MultiThread
     {
-        match UNASSISTED_RANKING.try_lock() {
-            Some(_turn) if runtime.metrics().num_workers() > 1 => ranking(),
-            _ => block_in_place(ranking),
-        }
+        block_in_place(ranking)
     } else {
         ranking()
     }

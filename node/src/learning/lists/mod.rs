@@ -85,16 +85,24 @@ struct BuildTerms {
     received_model: Vec<u8>,
 }
 
+/// The state of all that a build reads.
+#[derive(PartialEq)]
+struct SourcePositions {
+    /// The log indexes of the users groups.
+    users: BTreeMap<String, u64>,
+    /// No list depends on price or stock, so their changes don't count.
+    catalog_changes: usize,
+}
+
 struct LatestBuild {
-    /// The log indexes of the users groups, and that of the catalog.
-    positions: (BTreeMap<String, u64>, u64),
+    positions: SourcePositions,
     ended_at: Instant,
     pause: Duration,
 }
 
 impl LatestBuild {
     /// Returns whether the next build can wait. `is_wanted` ends the pause, if anything has changed.
-    fn is_resting(&self, positions: &(BTreeMap<String, u64>, u64), is_wanted: bool) -> bool {
+    fn is_resting(&self, positions: &SourcePositions, is_wanted: bool) -> bool {
         if self.positions == *positions {
             self.ended_at.elapsed() < LISTS_AGE_MAX
         } else {
@@ -157,7 +165,10 @@ impl ListsBuilder {
         let terms = BuildTerms { received_model: learning.read_chosen_model(), ..terms };
         let shards = learning.shards.list();
         try_join_all(shards.iter().map(|shard| shard.group.open()).collect::<Vec<_>>()).await?;
-        let positions = (read_positions(&shards), learning.catalog.applied_index());
+        let positions = SourcePositions {
+            users: read_positions(&shards),
+            catalog_changes: learning.catalog.view().change_count(),
+        };
         let has_same_terms = self.terms.as_ref() == Some(&terms);
         let is_resting =
             self.latest.as_ref().is_some_and(|it| it.is_resting(&positions, is_wanted));

@@ -95,6 +95,7 @@ fn a_change_of_price_or_stock_keeps_the_cache_and_shows_no_wrong_item() {
         ..item(number)
     }));
     let revision = replica.catalog.view().content_revision();
+    let change_count = replica.catalog.view().change_count();
     let history = liked(&[1, 2, 3]).into();
     let cheap = json!({"filter": {"attributes": {"price": {"max": 5}}}});
     let best = rank_cached(&replica, &history, json!({}))[0];
@@ -111,14 +112,21 @@ fn a_change_of_price_or_stock_keeps_the_cache_and_shows_no_wrong_item() {
         );
     }
     assert_eq!(replica.catalog.view().content_revision(), revision);
-    for change in
-        [json!({"title": "Other"}), json!({"sensitive": ["health"]}), json!({"vector": [0]})]
-    {
+    assert_eq!(replica.catalog.view().change_count(), change_count);
+    for change in [
+        json!({"title": "Other"}),
+        json!({"sensitive": ["health"]}),
+        json!({"vector": [0]}),
+        json!({"language": "sv"}),
+        json!({"former_ids": ["earlier"]}),
+    ] {
         let before = replica.catalog.view().content_revision();
+        let count_before = replica.catalog.view().change_count();
         let mut change = change;
         change["item"] = id.as_str().into();
         assert_eq!(replica.patch_item(change), None);
         assert!(replica.catalog.view().content_revision() > before);
+        assert!(replica.catalog.view().change_count() > count_before);
     }
 }
 
