@@ -231,8 +231,19 @@ impl UserPrivacyState {
     }
 
     /// Returns whether an import's permission can't apply, because the user has left or was once erased.
-    pub fn bars_imported_permissions(&self) -> bool {
+    fn bars_imported_permissions(&self) -> bool {
         self.erased_at.is_some() || self.has_left()
+    }
+
+    /// Returns the time at which an import's permission counts as requested. Any erasure that this state lacks is later,
+    /// and stops it. After a known one it is only noted, so that the file's next refusal counts as new.
+    pub fn date_imported_permission(&self) -> UnixMillis {
+        match self.tombstone {
+            Some(times) if self.bars_imported_permissions() => {
+                UnixMillis(times.asked_ms).max(BEFORE_ANY_CHOICE)
+            }
+            _ => BEFORE_ANY_CHOICE,
+        }
     }
 
     /// Returns whether the user permits something that an import refuses.

@@ -3,8 +3,8 @@
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::policy::{AgeBand, Consent, GlobalPrivacyControl};
 use bailiwick_node_users::{
-    BEFORE_ANY_CHOICE, ChoicesInForce, DataOrigin, DataSource, ImportClaim, ImportedChoices,
-    StoredRequestFacts, UserClaim, UserPrivacyState,
+    ChoicesInForce, DataOrigin, DataSource, ImportClaim, ImportedChoices, StoredRequestFacts,
+    UserClaim, UserPrivacyState,
 };
 use bailiwick_proto::failure::Failure;
 use bailiwick_proto::v1::ImportEventsResponse;
@@ -114,9 +114,7 @@ impl ImportService {
         let has_refusal = choices.has_refusal();
         let has_others = refusals.to_answers() != choices.to_answers();
 
-        // An erasure that is not known yet stops a permission, and no refusal. After a known one the permission is only
-        // noted, so that the file's next refusal counts as new.
-        let permitted_at = if known.bars_imported_permissions() { now } else { BEFORE_ANY_CHOICE };
+        let permitted_at = known.date_imported_permission();
         for (is_stated, choices, requested_at) in
             [(has_others, choices, permitted_at), (has_refusal, refusals, now)]
         {
