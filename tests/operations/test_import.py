@@ -86,6 +86,19 @@ class Publication(ServeStory):
         items = require(f"{self.edge}/v1/recommendations", "POST", {"candidates": ["vip"]})["items"]
         self.assertEqual([item["item"] for item in items], ["vip"])
 
+    def test_neither_a_blank_date_nor_another_source_publishes_a_product(self):
+        self.open_with_feed()
+        self.import_items("id,title,status,release date\ncap,Cap,public,2999-01-01\ntee,Tee,draft,\n")
+        self.import_items("id,title,status\npot,Pot,public\nvip,Deal,private\n")
+        feed = "id,title,release date\ncap,Cap,\nvip,Deal,\npot,Pot,2020-01-01\n"
+        for flags in ([], ["--replace"], ["--hide-missing"]):
+            self.import_items(feed, *flags)
+        self.import_items("id,title\ntee,Tee\n", "--source", "partner", "--hide-missing")
+        self.assertEqual([self.read_as_visitor(name) for name in ("cap", "tee", "vip")], [None] * 3)
+
+        self.import_items("id,title,release date\ncap,Cap,2020-01-01\n")
+        self.assertEqual(self.read_as_visitor("cap"), {})
+
     def test_an_exported_line_publishes_no_attribute_that_was_private(self):
         self.open_with_feed()
         line = {"item": "pot", "attributes": {"margin": "63%"}, "public_attributes": [""]}

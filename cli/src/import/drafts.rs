@@ -1,29 +1,40 @@
-//! Keeps drafts and private records from visitors, by a time of publication that never comes.
+//! Keeps drafts and private records from visitors, by a time of publication that never comes. It also keeps a file from
+//! publishing an item before its launch.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bailiwick_import::ColumnRole::PublishedAt;
 use bailiwick_import::{ItemFile, ItemRow, VariantIndex};
 use bailiwick_proto::v1;
 use http::Method;
+use jiff::Timestamp;
 
 use super::args::ItemArgs;
 use super::batches::BatchSink as _;
 use super::error::ImportError;
-use super::full_export::patch_catalog;
+use super::full_export::{SOURCE_ATTRIBUTE, is_covered, patch_catalog};
 use super::items::{ITEMS_PATH, ItemSink};
 use super::retrying_client::RetryingClient;
 
 /// [`ItemMetadata::DRAFT_DATE`](bailiwick_core::ranking::ItemMetadata::DRAFT_DATE), as the API writes it.
 pub(super) const DRAFT_DATE: &str = "9999-01-01T00:00:00Z";
 
-/// The drafts of a file, and those of the catalog.
+/// The reason why visitors don't see a stored item.
+enum Unpublished {
+    /// A draft of the file's own source. A full export ends it too.
+    OwnDraft,
+    /// Another source's draft, or a private record. Only a status ends it.
+    OtherDraft,
+    /// The item has this time of publication, which is still to come.
+    Launch(String),
+}
+
+/// The drafts of a file, and the unpublished items of the catalog.
 #[derive(Default)]
 pub(super) struct DraftItems {
     in_file: BTreeSet<String>,
-    in_catalog: BTreeSet<String>,
-    /// The private records that the catalog lacked. They become drafts that have only an id and SKUs.
-    reserved_ids: BTreeSet<String>,
+    in_catalog: BTreeMap<String, Unpublished>,
+    has_items: bool,
     /// Whether any row has a status, or changes a time of publication.
     has_publication: bool,
     /// The number of items that were on offer, and that the file keeps private.
@@ -32,13 +43,14 @@ pub(super) struct DraftItems {
 
 impl DraftItems {
     pub(super) fn add_item(&mut self, patch: &v1::PatchItemRequest, is_published: Option<bool>) {
+        self.has_items = true;
         self.has_publication |= is_published.is_some() || patch.published_at.is_some();
         if is_published == Some(false) {
             self.in_file.insert(patch.item.clone());
         }
     }
 
-    /// Unpublishes the catalog's items that the file has as drafts or private records, and notes the other drafts.
+    /// Unpublishes the catalog's items that the file has as drafts or private records, and notes the other unpublished ones.
     pub(super) async fn unpublish_stored(
         &mut self,
         router: &RetryingClient,
@@ -49,82 +61,96 @@ impl DraftItems {
         if !changes_drafts && file.restricted_ids().is_empty() {
             return Ok(());
         }
-        // A file without titles may name SKUs, which must not become items.
-        let mut unknown: BTreeSet<_> =
-            if file.is_partial() { BTreeSet::new() } else { file.list_private_ids().collect() };
+        let mut unknown = list_private_items(file);
         patch_catalog(router, |item| {
             for id in item.skus.iter().chain(&item.former_ids).chain([&item.item]) {
                 unknown.remove(id);
             }
-            self.unpublish_item(item, file)
+            self.unpublish_item(item, file, flags)
         })
         .await?;
 
-        // Otherwise a feed without a status, or `--add-items`, would create them as public items.
-        self.reserved_ids = unknown.into_iter().cloned().collect();
-        let drafts = self.reserved_ids.iter().map(|id| v1::PatchItemRequest {
+        // A private record becomes a draft with only its id. Otherwise a feed without a status, or `--add-items`, would
+        // create it as a public item. Only the rows of a file make the attribute of its source private.
+        let source = flags.source.clone().filter(|_| self.has_items);
+        let drafts = unknown.into_iter().map(|id| v1::PatchItemRequest {
             item: id.clone(),
             create: true,
+            attributes: source.iter().map(|own| (SOURCE_ATTRIBUTE.into(), own.clone())).collect(),
             ..build_draft_patch()
         });
         send_patches(router, drafts.collect()).await
     }
 
-    /// Gives the reserved ids their SKUs, by which orders name them. It comes last, so that a public product keeps a SKU
-    /// that both have.
-    pub(super) async fn reserve_skus(
-        &self,
-        router: &RetryingClient,
+    fn unpublish_item(
+        &mut self,
+        item: &v1::Item,
         file: &ItemFile,
-    ) -> Result<(), ImportError> {
-        if self.reserved_ids.is_empty() {
-            return Ok(());
-        }
-        let mut variants = VariantIndex::default();
-        file.update_variants(&mut variants);
-        let private = variants.list_aliases().filter(|(_, item)| self.reserved_ids.contains(*item));
-        let patches = private.map(|(sku, item)| v1::PatchItemRequest {
-            item: item.clone(),
-            sku_details: [(sku.clone(), v1::SkuDetails::default())].into(),
-            ..Default::default()
-        });
-        send_patches(router, patches.collect()).await
-    }
-
-    fn unpublish_item(&mut self, item: &v1::Item, file: &ItemFile) -> Option<v1::PatchItemRequest> {
-        if item.published_at() == DRAFT_DATE {
-            self.in_catalog.insert(item.item.clone());
+        flags: &ItemArgs,
+    ) -> Option<v1::PatchItemRequest> {
+        let date = item.published_at();
+        if date == DRAFT_DATE {
+            let is_own = is_covered(item, flags) && !item.title.is_empty();
+            let reason = if is_own { Unpublished::OwnDraft } else { Unpublished::OtherDraft };
+            self.in_catalog.insert(item.item.clone(), reason);
             return None;
         }
+        if date.parse().is_ok_and(|at: Timestamp| at > Timestamp::now()) {
+            self.in_catalog.insert(item.item.clone(), Unpublished::Launch(date.to_owned()));
+        }
+
         let is_restricted = file.restricted_ids().contains(&item.item);
         self.withdrawn_count += u64::from(is_restricted && item.available != Some(false));
         (is_restricted || self.in_file.contains(&item.item)).then(build_draft_patch)
     }
 
-    /// Returns the `published_at` of a row's change, if a draft decides it. Only a status or a full export ends a draft.
+    /// Returns the `published_at` of a row's change, if a draft or a launch decides it.
     pub(super) fn choose_date(
         &self,
         row: &ItemRow,
         file: &ItemFile,
         flags: &ItemArgs,
     ) -> Option<String> {
-        let is_draft = if row.is_published == Some(false) {
+        if row.is_published == Some(false) {
             // A file without titles may name a SKU, which has no date.
-            if file.is_partial() && !file.has_column(PublishedAt) {
-                return None;
-            }
-            true
-        } else if self.in_catalog.contains(&row.item) {
-            row.is_published.is_none() && !flags.hide_missing
-        } else {
-            return None;
-        };
-        Some(if is_draft {
-            DRAFT_DATE.to_owned()
-        } else {
-            row.published_at.clone().unwrap_or_default()
+            let may_be_sku = file.is_partial() && !file.has_column(PublishedAt);
+            return (!may_be_sku).then(|| DRAFT_DATE.to_owned());
+        }
+
+        let own_date = row.published_at.clone();
+        Some(match self.in_catalog.get(&row.item)? {
+            Unpublished::Launch(date) => own_date.unwrap_or_else(|| date.clone()),
+            _ if row.is_published.is_some() => own_date.unwrap_or_default(),
+            Unpublished::OwnDraft if flags.hide_missing => own_date.unwrap_or_default(),
+            Unpublished::OwnDraft | Unpublished::OtherDraft => DRAFT_DATE.to_owned(),
         })
     }
+}
+
+/// Gives the private records their SKUs, by which orders name them. It comes last, so that a public product keeps a SKU that
+/// both have.
+pub(super) async fn reserve_skus(
+    router: &RetryingClient,
+    file: &ItemFile,
+) -> Result<(), ImportError> {
+    let private = list_private_items(file);
+    if private.is_empty() {
+        return Ok(());
+    }
+    let mut variants = VariantIndex::default();
+    file.update_variants(&mut variants);
+    let skus = variants.list_aliases().filter(|(_, item)| private.contains(item));
+    let patches = skus.map(|(sku, item)| v1::PatchItemRequest {
+        item: item.clone(),
+        sku_details: [(sku.clone(), v1::SkuDetails::default())].into(),
+        ..Default::default()
+    });
+    send_patches(router, patches.collect()).await
+}
+
+/// A file without titles may name SKUs, which must not become items.
+fn list_private_items(file: &ItemFile) -> BTreeSet<&String> {
+    if file.is_partial() { BTreeSet::new() } else { file.list_private_ids().collect() }
 }
 
 fn build_draft_patch() -> v1::PatchItemRequest {
@@ -135,7 +161,7 @@ fn build_draft_patch() -> v1::PatchItemRequest {
     }
 }
 
-async fn send_patches(
+pub(super) async fn send_patches(
     router: &RetryingClient,
     patches: Vec<v1::PatchItemRequest>,
 ) -> Result<(), ImportError> {

@@ -11,7 +11,7 @@ use super::args::ItemArgs;
 use super::batches::{BatchSender, BatchSink, break_on_error, find_file_line};
 use super::call_size::CallSize;
 use super::dev_variants;
-use super::drafts::DraftItems;
+use super::drafts::{DraftItems, reserve_skus, send_patches};
 use super::error::ImportError;
 use super::full_export::{check_missing_share, hide_missing_items, release_moved_skus};
 use super::item_patch::row_to_patch;
@@ -60,11 +60,7 @@ impl ItemSink {
                 ..Default::default()
             })
             .collect();
-        if !patches.is_empty() {
-            let _: v1::PutItemsResponse =
-                self.router.send_lines(Method::PATCH, ITEMS_PATH, patches).await?;
-        }
-        Ok(())
+        send_patches(&self.router, patches).await
     }
 
     /// Returns `None` if the call has timed out, and smaller ones should follow.
@@ -178,7 +174,7 @@ pub(super) fn import_items(
 
     let mut hidden = (!file.restricted_ids().is_empty()).then_some(drafts.withdrawn_count);
     let sink = sender.finish_with(async |sink| {
-        drafts.reserve_skus(&sink.router, &file).await?;
+        reserve_skus(&sink.router, &file).await?;
         // A file of which the catalog took nothing is the wrong file.
         if sink.upserted == 0 {
             return Ok(());

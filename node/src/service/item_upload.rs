@@ -132,8 +132,8 @@ impl CatalogService {
         let reader = group.reader();
         let version = reader.log_version();
         let compared_at = reader.applied_state().applied_index();
-        let unchanged =
-            catalog::find_unchanged_lines(change, version, reader).map_err(Failure::broken)?;
+        let unchanged = catalog::find_unchanged_lines(change, self.context.now(), version, reader)
+            .map_err(Failure::broken)?;
         // The barrier below can take a round trip to another continent, which a few lines are not worth.
         let count = unchanged.iter().filter(|is_unchanged| **is_unchanged).count();
         if count * UNCHANGED_DIVISOR <= unchanged.len() {
@@ -153,7 +153,8 @@ impl CatalogService {
         if barrier.log_index == compared_at + 1 {
             return Ok(unchanged);
         }
-        catalog::find_unchanged_lines(change, version, reader).map_err(Failure::broken)
+        catalog::find_unchanged_lines(change, self.context.now(), version, reader)
+            .map_err(Failure::broken)
     }
 }
 

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use bailiwick_core::error_kind::ErrorKind;
 use bailiwick_core::limits;
-use bailiwick_core::ranking::ItemMetadata;
 use bailiwick_proto::failure::{CodedFailure, Failure, FailureCode};
 use bailiwick_proto::store::{
     CatalogOutcome, HideItem, ItemPatch, ItemRefusal, SkuOwnerRecord, StoredItem, StoredSku,
@@ -161,7 +160,7 @@ fn add_result(outcome: &mut CatalogOutcome, position: u32, result: Result<bool, 
 }
 
 /// Returns the item that a `PUT` stores in place of `old`. From log version 7 on, a new item gets the time `now_ms`, and any
-/// other keeps its own. From version 17 on, a hidden item stays hidden, a draft without a date stays a draft, and one that comes without a vector, sensitive
+/// other keeps its own. From version 17 on, a hidden item stays hidden, an unpublished one that comes without a date keeps its own, and one that comes without a vector, sensitive
 /// marks or former ids keeps its own.
 pub(super) fn merge_put(
     mut item: StoredItem,
@@ -176,7 +175,7 @@ pub(super) fn merge_put(
     item = settle_hiding(item, version);
     if let Some(old) = old.filter(|_| version >= LogVersion::HIDDEN_ITEMS) {
         item.is_withheld |= old.is_withheld;
-        if item.published_ms == 0 && old.published_ms == ItemMetadata::DRAFT_DATE.0 {
+        if item.published_ms == 0 && old.published_ms > now_ms {
             item.published_ms = old.published_ms;
         }
         if item.sensitive.is_empty() {

@@ -3,6 +3,7 @@
 
 use std::collections::{HashMap, HashSet};
 
+use bailiwick_core::ids::UnixMillis;
 use bailiwick_proto::store::catalog_command::Change;
 use bailiwick_proto::store::{SpaceRecord, StoredItem};
 use bailiwick_raft::store::StoreError;
@@ -70,6 +71,7 @@ impl LineComparison<'_> {
 /// A [`StoreError`] if the rows can't be read.
 pub fn find_unchanged_lines(
     change: &Change,
+    now: UnixMillis,
     version: LogVersion,
     reader: &StateReader,
 ) -> Result<Vec<bool>, StoreError> {
@@ -85,7 +87,7 @@ pub fn find_unchanged_lines(
                 // A vector of an earlier length may be stored, but it is refused if it is sent again.
                 let fits = item.vector.is_empty() || item.vector.len() == dimensions;
                 comparison.is_unchanged(&item.item, |old| {
-                    fits.then(|| merge_put(item.clone(), Some(old), old.added_ms, version))
+                    fits.then(|| merge_put(item.clone(), Some(old), now.0, version))
                 })
             });
             lines.collect()
@@ -94,7 +96,7 @@ pub fn find_unchanged_lines(
             let lines = change.patches.iter().map(|patch| {
                 let id = patch.values.as_ref().map_or("", |values| &values.item);
                 comparison.is_unchanged(id, |old| {
-                    merge_patch(patch.clone(), Some(old), old.added_ms, version).ok()
+                    merge_patch(patch.clone(), Some(old), now.0, version).ok()
                 })
             });
             lines.collect()
@@ -127,7 +129,8 @@ mod tests {
         let lines: Vec<_> = serde_json::from_value(lines).unwrap();
         let items = lines.into_iter().map(|line| item_to_stored(validate_item(line).unwrap()));
         let change = Change::PutItems(PutItems { items: items.collect() });
-        find_unchanged_lines(&change, LogVersion::NEWEST, &replica.group.reader()).unwrap()
+        find_unchanged_lines(&change, UnixMillis(0), LogVersion::NEWEST, &replica.group.reader())
+            .unwrap()
     }
 
     #[test]
@@ -160,8 +163,13 @@ mod tests {
         let lines: Vec<_> = serde_json::from_value(lines).unwrap();
         let patches = lines.into_iter().map(|line| patch_to_command(validate_patch(line).unwrap()));
         let change = Change::PatchItems(PatchItems { patches: patches.collect() });
-        let found = find_unchanged_lines(&change, LogVersion::NEWEST, &stock_shop().group.reader())
-            .unwrap();
+        let found = find_unchanged_lines(
+            &change,
+            UnixMillis(0),
+            LogVersion::NEWEST,
+            &stock_shop().group.reader(),
+        )
+        .unwrap();
         assert_eq!(found, [true, false, false, true, false]);
     }
 }

@@ -131,12 +131,14 @@ fn the_sku_of_a_draft_tells_a_visitor_nothing_and_no_draft_is_new() {
 }
 
 #[test]
-fn a_replaced_draft_stays_one_until_it_gets_a_date_or_a_patch() {
-    let mut replica = stock_pot(json!({"published_at": "9999-01-01T00:00:00Z"}));
-    replica.put_items([test_item("pot", &[])]);
-    assert!(replica.read_item("pot").is_null());
-    patch_pot(&mut replica, json!({"published_at": ""}));
-    assert_eq!(replica.read_item("pot")["item"], "pot");
+fn a_replaced_item_stays_unpublished_until_it_gets_a_date_or_a_patch() {
+    for date in ["9999-01-01T00:00:00Z", "2999-01-01T00:00:00Z"] {
+        let mut replica = stock_pot(json!({"published_at": date}));
+        replica.put_items([test_item("pot", &[])]);
+        assert!(replica.read_item("pot").is_null());
+        patch_pot(&mut replica, json!({"published_at": ""}));
+        assert_eq!(replica.read_item("pot")["item"], "pot");
+    }
 }
 
 fn list_sensitive(replica: &CatalogReplica, ids: &str) -> String {
