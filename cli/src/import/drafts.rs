@@ -12,19 +12,21 @@ use jiff::Timestamp;
 use super::args::ItemArgs;
 use super::batches::BatchSink as _;
 use super::error::ImportError;
-use super::full_export::{SOURCE_ATTRIBUTE, is_covered, patch_catalog};
+use super::full_export::{is_covered, patch_catalog};
 use super::items::{ITEMS_PATH, ItemSink};
 use super::retrying_client::RetryingClient;
 
 /// [`ItemMetadata::DRAFT_DATE`](bailiwick_core::ranking::ItemMetadata::DRAFT_DATE), as the API writes it.
 pub(super) const DRAFT_DATE: &str = "9999-01-01T00:00:00Z";
+/// The date of a private record. It is a draft that no full export ends.
+const PRIVATE_DATE: &str = "9999-01-02T00:00:00Z";
 
 /// The reason why visitors don't see a stored item.
 enum Unpublished {
     /// A draft of the file's own source. A full export ends it too.
     OwnDraft,
-    /// Another source's draft, or a private record. Only a status ends it.
-    OtherDraft,
+    /// Another source's draft, or a private record, with its date. Only a status ends it.
+    OtherDraft(String),
     /// The item has this time of publication, which is still to come.
     Launch(String),
 }
@@ -34,7 +36,6 @@ enum Unpublished {
 pub(super) struct DraftItems {
     in_file: BTreeSet<String>,
     in_catalog: BTreeMap<String, Unpublished>,
-    has_items: bool,
     /// Whether any row has a status, or changes a time of publication.
     has_publication: bool,
     /// The number of items that were on offer, and that the file keeps private.
@@ -43,7 +44,6 @@ pub(super) struct DraftItems {
 
 impl DraftItems {
     pub(super) fn add_item(&mut self, patch: &v1::PatchItemRequest, is_published: Option<bool>) {
-        self.has_items = true;
         self.has_publication |= is_published.is_some() || patch.published_at.is_some();
         if is_published == Some(false) {
             self.in_file.insert(patch.item.clone());
@@ -71,13 +71,11 @@ impl DraftItems {
         .await?;
 
         // A private record becomes a draft with only its id. Otherwise a feed without a status, or `--add-items`, would
-        // create it as a public item. Only the rows of a file make the attribute of its source private.
-        let source = flags.source.clone().filter(|_| self.has_items);
+        // create it as a public item.
         let drafts = unknown.into_iter().map(|id| v1::PatchItemRequest {
             item: id.clone(),
             create: true,
-            attributes: source.iter().map(|own| (SOURCE_ATTRIBUTE.into(), own.clone())).collect(),
-            ..build_draft_patch()
+            ..build_draft_patch(PRIVATE_DATE)
         });
         send_patches(router, drafts.collect()).await
     }
@@ -89,19 +87,24 @@ impl DraftItems {
         flags: &ItemArgs,
     ) -> Option<v1::PatchItemRequest> {
         let date = item.published_at();
-        if date == DRAFT_DATE {
-            let is_own = is_covered(item, flags) && !item.title.is_empty();
-            let reason = if is_own { Unpublished::OwnDraft } else { Unpublished::OtherDraft };
-            self.in_catalog.insert(item.item.clone(), reason);
-            return None;
-        }
-        if date.parse().is_ok_and(|at: Timestamp| at > Timestamp::now()) {
-            self.in_catalog.insert(item.item.clone(), Unpublished::Launch(date.to_owned()));
+        if date != PRIVATE_DATE && file.restricted_ids().contains(&item.item) {
+            self.withdrawn_count += u64::from(item.available != Some(false));
+            return Some(build_draft_patch(PRIVATE_DATE));
         }
 
-        let is_restricted = file.restricted_ids().contains(&item.item);
-        self.withdrawn_count += u64::from(is_restricted && item.available != Some(false));
-        (is_restricted || self.in_file.contains(&item.item)).then(build_draft_patch)
+        // The new id of a renamed item starts as a draft without a title or a source.
+        let is_own = is_covered(item, flags) || item.title.is_empty();
+        let reason = match date {
+            DRAFT_DATE if is_own => Some(Unpublished::OwnDraft),
+            DRAFT_DATE | PRIVATE_DATE => Some(Unpublished::OtherDraft(date.to_owned())),
+            _ if self.in_file.contains(&item.item) => return Some(build_draft_patch(DRAFT_DATE)),
+            _ => {
+                let is_ahead = date.parse().is_ok_and(|at: Timestamp| at > Timestamp::now());
+                is_ahead.then(|| Unpublished::Launch(date.to_owned()))
+            }
+        };
+        self.in_catalog.extend(reason.map(|reason| (item.item.clone(), reason)));
+        None
     }
 
     /// Returns the `published_at` of a row's change, if a draft or a launch decides it.
@@ -122,7 +125,8 @@ impl DraftItems {
             Unpublished::Launch(date) => own_date.unwrap_or_else(|| date.clone()),
             _ if row.is_published.is_some() => own_date.unwrap_or_default(),
             Unpublished::OwnDraft if flags.hide_missing => own_date.unwrap_or_default(),
-            Unpublished::OwnDraft | Unpublished::OtherDraft => DRAFT_DATE.to_owned(),
+            Unpublished::OwnDraft => DRAFT_DATE.to_owned(),
+            Unpublished::OtherDraft(date) => date.clone(),
         })
     }
 }
@@ -153,10 +157,10 @@ fn list_private_items(file: &ItemFile) -> BTreeSet<&String> {
     if file.is_partial() { BTreeSet::new() } else { file.list_private_ids().collect() }
 }
 
-fn build_draft_patch() -> v1::PatchItemRequest {
+fn build_draft_patch(date: &str) -> v1::PatchItemRequest {
     v1::PatchItemRequest {
         available: Some(false),
-        published_at: Some(DRAFT_DATE.to_owned()),
+        published_at: Some(date.to_owned()),
         ..Default::default()
     }
 }
