@@ -28,6 +28,8 @@ const REFUSAL_WITHOUT_HOME: &str = "a refusal or a child's age can only go to th
 
 pub(super) struct EventSink {
     homes: HomeDirectory,
+    /// The roles of the file's columns.
+    roles: Vec<ColumnRole>,
     progress: ProgressBar,
     /// The rows of a file that is larger than a part. They are sent after the last batch.
     spool: Option<EventSpool>,
@@ -49,6 +51,7 @@ impl EventSink {
         clients: ClusterClients,
         args: &EventArgs,
         row_count: u64,
+        roles: Vec<ColumnRole>,
         progress: ProgressBar,
     ) -> Result<Self, ImportError> {
         let part_count = EventSpool::count_parts(row_count, PART_ROWS_MAX as u64);
@@ -68,6 +71,7 @@ impl EventSink {
         let catalog = CatalogCheck::new(clients.first, args.add_items);
         Ok(Self {
             homes,
+            roles,
             progress,
             spool,
             first_unsent_part: (part_count > 1).then_some(args.from_part),
@@ -204,7 +208,7 @@ impl BatchSink for EventSink {
         let mut events = Vec::with_capacity(rows.len());
         for (line, row) in rows {
             match row.exported.as_ref().map(|json| read_json(json.as_bytes())) {
-                None => events.push((line, row_to_message(row))),
+                None => events.push((line, row_to_message(row, &self.roles))),
                 Some(Ok(event)) => events.push((line, event)),
                 Some(Err(failure)) => self.left_out.add_row(line, &failure.message),
             }
@@ -268,7 +272,15 @@ fn spread_strictest(rows: &mut [NumberedEvent]) {
     let is_any = |has: fn(&v1::ImportedEvent) -> bool| rows.iter().any(|(_, own)| has(own));
     let is_switched_off = is_any(|own| own.toggle() == "off");
     let refuses_sensitive = is_any(|own| own.sensitive() == "no");
+    let refuses_ads = is_any(|own| own.purposes.iter().any(|it| it.advertising() == "off"));
+    let refuses_mail = is_any(|own| own.purposes.iter().any(|it| it.notification() == "off"));
     for (_, own) in rows {
+        if refuses_ads {
+            own.purposes.get_or_insert_default().advertising = Some("off".to_owned());
+        }
+        if refuses_mail {
+            own.purposes.get_or_insert_default().notification = Some("off".to_owned());
+        }
         own.toggle = is_switched_off.then(|| "off".to_owned()).or(own.toggle.take());
         own.sensitive = refuses_sensitive.then(|| "no".to_owned()).or(own.sensitive.take());
         own.age_band = youngest.map(|age| age.to_string()).or(own.age_band.take());
@@ -327,11 +339,16 @@ fn find_call_end(events: &[NumberedEvent], rows_max: usize) -> usize {
     last.map_or(rows_max, |last| last + 1)
 }
 
-fn row_to_message(row: EventRow) -> v1::ImportedEvent {
+/// A column that refuses nothing is sent as an open question. So the node can tell when the file changes to a refusal.
+fn row_to_message(row: EventRow, roles: &[ColumnRole]) -> v1::ImportedEvent {
     let EventRow { person, home, id, item, value, at, order, price, quantity, .. } = row;
     let age_band = row.age_band.map(str::to_owned);
-    let consent = row.consent.map(str::to_owned);
-    let answer = |role, refusal: &str| row.switched_off.contains(&role).then(|| refusal.to_owned());
+    let open_consent = roles.contains(&ColumnRole::Consent).then_some("none");
+    let consent = row.consent.or(open_consent).map(str::to_owned);
+    let answer = |role, refusal: &str| {
+        let word = if row.switched_off.contains(&role) { refusal } else { "unset" };
+        roles.contains(&role).then(|| word.to_owned())
+    };
     let purposes = v1::PurposeSwitches {
         advertising: answer(ColumnRole::Advertising, "off"),
         notification: answer(ColumnRole::Notification, "off"),

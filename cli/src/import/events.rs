@@ -113,7 +113,8 @@ fn send_file(
         return Err(ImportError::NoHome);
     }
     let bar = create_bar(file.row_count(), &args.common);
-    let connect = EventSink::connect(clients, args, file.row_count(), bar.clone());
+    let roles = file.interpretation().columns.into_iter().map(|(role, _)| role).collect();
+    let connect = EventSink::connect(clients, args, file.row_count(), roles, bar.clone());
     let mut sender = BatchSender::start(connect, &args.common)?;
     let (mut summary, homeless) = visit_events(file, args, |row| {
         output.count_home(&row);

@@ -48,6 +48,8 @@ impl AnswerTimes {
 pub trait UserAnswer: Copy {
     /// The value of an open question.
     const UNANSWERED: Self;
+    /// Whether the question is a switch. A file's blank cell then means "not off", and else "not known".
+    const IS_SWITCH: bool = true;
 
     /// Returns the meaning.
     fn meaning(self) -> AnswerMeaning;
@@ -61,6 +63,7 @@ pub trait UserAnswer: Copy {
 
 impl UserAnswer for Consent {
     const UNANSWERED: Self = Self::None;
+    const IS_SWITCH: bool = false;
 
     fn meaning(self) -> AnswerMeaning {
         match self {

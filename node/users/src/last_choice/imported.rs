@@ -158,6 +158,9 @@ impl<T: UserAnswer> StoredAnswer<'_, T> {
         let answered_at = answered_at.max(BEFORE_ANY_CHOICE);
 
         match stated.value.meaning() {
+            AnswerMeaning::Unanswered if T::IS_SWITCH && self.was_refused.is_some() => {
+                *self.was_refused = Some(false);
+            }
             AnswerMeaning::Unanswered if has_own_permission => {
                 self.was_refused.get_or_insert(false);
             }
