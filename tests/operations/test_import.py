@@ -2,7 +2,7 @@
 
 import json
 
-from harness import PROGRAM, Process, call, eventually, require
+from harness import PROGRAM, Login, Process, call, eventually, require
 from test_serve import ServeStory, find_free_port
 
 PRODUCTS = """ID,SKU,Name,Published,Regular price,\
@@ -99,6 +99,13 @@ class Publication(ServeStory):
         self.import_items("id,title,release date\ncap,Cap,2020-01-01\n")
         self.assertEqual(self.read_as_visitor("cap"), {})
 
+    def test_a_full_export_without_a_status_publishes_its_own_draft_and_a_renamed_product(self):
+        self.open_with_feed()
+        flags = ["--source", "shop", "--hide-missing"]
+        self.import_items("id,sku,title,status\ncap,C1,Cap,public\ntee,T1,Tee,draft\n", *flags)
+        self.import_items("id,sku,title\nhat,C1,Hat\ntee,T1,Tee\n", *flags)
+        self.assertEqual([self.read_as_visitor(name) for name in ("hat", "tee")], [{}, {}])
+
     def test_an_exported_line_publishes_no_attribute_that_was_private(self):
         self.open_with_feed()
         line = {"item": "pot", "attributes": {"margin": "63%"}, "public_attributes": [""]}
@@ -144,3 +151,58 @@ class Publication(ServeStory):
         self.kill_import(["events", "--home", "DE", "--age", "18+"], orders, has_begun)
         stored = export(ann)
         self.assertEqual((stored["consent"]["consent"], stored["events"]), ("withdrawn", []))
+
+
+class Refusals(ServeStory):
+    def setUp(self):
+        super().setUp()
+        self.flags = ["--location", "DE", "--port", find_free_port(8380)]
+        self.serve = self.start_serve(*self.flags)
+        self.open_shop()
+        self.anna = eventually(lambda: self.mint_token("anna"))
+
+    def test_a_blank_cell_or_a_switch_that_changes_to_a_refusal_ends_a_newer_permission(self):
+        url = f"{self.edge}/v1/me/consent"
+        grant = {"consent": "granted", "toggle": "on", "purposes": {"advertising": "on"}}
+
+        def import_cells(cells):
+            header = "user,item,time,consent,toggle,purposes.advertising"
+            (file := self.root / "orders.csv").write_text(f"{header}\nanna,i1,2026-01-05,{cells}\n")
+            self.run_command("import", "events", file, "--home", "DE", "--age", "18+")
+            own = require(url, token=self.anna)
+            return [own["consent"], own["toggle"], own["purposes"]["advertising"]]
+
+        require(url, "PUT", grant, self.anna)
+        self.assertEqual(import_cells(",on,"), ["granted", "on", "on"])
+        self.assertEqual(import_cells("withdrawn,off,off"), ["withdrawn", "off", "off"])
+        require(url, "PUT", grant, self.anna)
+        self.assertEqual(import_cells("withdrawn,off,off"), ["granted", "on", "on"])
+        self.assertEqual(import_cells("granted,on,"), ["granted", "on", "on"])
+        self.assertEqual(import_cells("granted,off,off"), ["granted", "off", "off"])
+
+    def test_no_withdrawal_reports_success_while_it_may_miss_the_backend_s_user(self):
+        login, url = Login(self.root), f"{self.edge}/v1/me/consent"
+        require(url, "PUT", {"consent": "granted"}, self.anna)
+
+        def restart_with(**settings):
+            self.serve.kill()
+            for file in self.shop.glob("**/*.toml"):
+                if file.name in ("node.toml", "router.toml"):
+                    lines = "".join(f'{name} = "{value}"\n' for name, value in settings.items())
+                    head, _, rest = file.read_text().partition("\n[tokens]\n")
+                    file.write_text(f"{head}\n[tokens]\n{lines}{rest}")
+            self.serve = self.start_serve(*self.flags)
+            eventually(lambda: call(url, token=login.mint("ben"))[0] == 200)
+
+        restart_with(issuer=Login.ISSUER, jwks=login.jwks)
+        require(url, "PUT", {"consent": "withdrawn"}, login.mint("ben"))
+        for status, text in [
+            call(url, "PUT", {"consent": "withdrawn"}, login.mint("anna")),
+            call(f"{self.edge}/v1/me", "DELETE", token=login.mint("anna")),
+        ]:
+            self.assertEqual((status, "users_of" in text), (403, True), text)
+        self.assertEqual(require(url, token=login.mint("anna"))["consent"], "withdrawn")
+
+        restart_with(users_of="bailiwick")
+        require(url, "PUT", {"consent": "withdrawn"}, login.mint("anna"))
+        self.assertEqual(require(url, token=self.anna)["consent"], "withdrawn")

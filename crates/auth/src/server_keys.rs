@@ -299,6 +299,15 @@ impl TokenVerifier {
         keys.filter_map(|key| key.rules.users_of.as_ref()).chain(providers).cloned().collect()
     }
 
+    /// Returns the other issuer whose ids may name the same people. There is one if a domain has keys from before its first
+    /// provider, and `users_of` is not set.
+    pub fn find_related_issuer(&self, issuer: &Issuer, domain: &DomainId) -> Option<Issuer> {
+        let provider = self.undecided_issuer.as_ref()?;
+        let mut issuers = self.list_user_issuers(domain).into_iter();
+        let own = issuers.find(|it| it.as_str() == crate::OWN_ISSUER)?;
+        if issuer == provider { Some(own) } else { (*issuer == own).then(|| provider.clone()) }
+    }
+
     /// Returns whether a bearer is a key that is not known yet, or a token of such a key.
     pub fn lacks_server_key(&self, bearer: &str) -> bool {
         if is_server_key(bearer) {

@@ -189,6 +189,13 @@ impl TokenSettings {
         self.service.filter(|_| clients.is_none())
     }
 
+    /// Returns the first issuer, unless `users_of` says whose users it names.
+    pub(super) fn find_undecided_issuer(&self) -> Option<&Issuer> {
+        let first = self.first_issuer.as_ref()?;
+        (first.as_str() != OWN_ISSUER && self.issuers.get(first)?.users_of.is_none())
+            .then_some(first)
+    }
+
     /// Returns the advice to state whose users a login names, if a key of a backend or for imports is older than the first
     /// issuer.
     ///
@@ -197,10 +204,7 @@ impl TokenSettings {
         &self,
         keys: impl IntoIterator<Item = &'a ServerKey>,
     ) -> Option<String> {
-        let first = self.first_issuer.as_ref()?;
-        if first.as_str() == OWN_ISSUER || self.issuers.get(first)?.users_of.is_some() {
-            return None;
-        }
+        let first = self.find_undecided_issuer()?;
         let is_older = |key: &&ServerKey| !key.is_revoked && key.users_of == OWN_ISSUER;
         let key = keys.into_iter().filter(is_older).find(|key| stores_users(key))?;
         Some(format!(

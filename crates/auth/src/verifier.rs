@@ -30,6 +30,7 @@ pub struct TokenVerifier {
     pub(super) merges_unmarked_guests: bool,
     service: Service,
     pub(super) default_key_service: Option<Service>,
+    pub(super) undecided_issuer: Option<Issuer>,
     subject_warning: Once,
 }
 
@@ -54,6 +55,7 @@ impl TokenVerifier {
         crypto::install_provider();
         let service = settings.service();
         let default_key_service = settings.find_default_key_service();
+        let undecided_issuer = settings.find_undecided_issuer().cloned();
         let mut issuers = BTreeMap::new();
         for (name, rules) in settings.issuers {
             let keys = match &rules.jwks {
@@ -69,6 +71,7 @@ impl TokenVerifier {
             merges_unmarked_guests: settings.merges_unmarked_guests,
             service,
             default_key_service,
+            undecided_issuer,
             subject_warning: Once::new(),
         })
     }

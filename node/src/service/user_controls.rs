@@ -12,7 +12,7 @@ use bailiwick_node_users::{
     UserPrivacyState,
 };
 use bailiwick_proto::failure::Failure;
-use bailiwick_proto::peer::SliceNoticeAnswer;
+use bailiwick_proto::peer::{PassedRefusals, SliceNoticeAnswer};
 use bailiwick_proto::store::{ChangeOrigin, UserRole};
 use bailiwick_proto::v1::person_server::Person;
 use bailiwick_proto::{v1, validate};
@@ -118,7 +118,9 @@ grpc_service!(
             let user = self.users.require_stored_user(&caller).await?;
             self.users.check_right_to_delete(&caller, &user).await?;
             let is_known = self.is_known(&caller, &user).await?;
-            Ok(Response::new(self.erasures.erase_user(&caller, is_known, None).await?))
+            let receipt = self.erasures.erase_user(&caller, is_known, None).await?;
+            Box::pin(self.users.check_namesake(&caller)).await?;
+            Ok(Response::new(receipt))
         }
 
         async fn complain(
@@ -202,6 +204,9 @@ impl UserService {
         self.users.note_token_of_change(caller, &user).await;
         self.users.share_choices(&user).await?;
         self.erasures.resume_nameless_erasure(caller, &user).await;
+        if patch.to_refusals() != PassedRefusals::default() {
+            Box::pin(self.users.check_namesake(caller)).await?;
+        }
         // The refusal of a guest's account has overruled this choice.
         let guest = self.users.read_known(&user).ok().filter(|it| it.role() == UserRole::Guest);
         let index = committed.log_index.max(guest.as_ref().map_or(0, UserPrivacyState::revision));

@@ -171,6 +171,7 @@ impl UserService {
             Some(subject) => subject,
             None => self.find_subject(&staff, &query).await?,
         };
+        Box::pin(self.users.check_namesake(&subject)).await?;
         // Until an upgrade is finalized, a visitor's slice may stand under the same key. Staff may only export it.
         let user = self.users.locate_user(&subject).await?;
         self.users.confirm_absence(&user).await?;

@@ -6,6 +6,7 @@ mod claims;
 pub(super) mod context;
 pub(super) mod joining;
 mod link_repair;
+mod namesakes;
 pub(super) mod owner;
 pub(super) mod person;
 pub(super) mod releases;
