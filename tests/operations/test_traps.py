@@ -77,6 +77,9 @@ class Traps(OperatedCluster):
         collector = {"OTEL_EXPORTER_OTLP_ENDPOINT": f"http://{OPERATOR_ADDRESS}:8200/locked"}
         self.net.join("a", self.lines["a"])
         self.assertIn("no router of eu", self.wait_for_status("is well"))
+        pid = self.net.processes["a"].child.pid
+        arguments = Path(f"/proc/{pid}/cmdline").read_text().split("\0")
+        self.assertEqual(("join" in arguments, self.lines["a"] in arguments), (True, False))
         line = self.invite("edge", "eu", "--role", "router", "--location", "EU-DE")
         self.net.join("edge", line, BAILIWICK_ROUTER_LIMITS__STOP_DELAY_MS="3000", **collector)
         self.wait_for_status("eu-west-router-1")
