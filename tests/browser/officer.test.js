@@ -166,6 +166,14 @@ test("on 29 June the old rule holds, and she logs in by herself, records an obje
   assert.deepEqual((await callAs("uma", "18+", "GET", "/v1/me/interests")).categories, ["tea"]);
   assert.equal(await askVariant("uma", "18+"), "contextual");
 
+  await ada.getByLabel("The person's id").fill("newcomer");
+  await press(ada, "Find");
+  await see(ada, "#user", "No such person");
+  ada.once("dialog", (dialog) => dialog.accept());
+  await press(ada, "Record a withdrawal");
+  await see(ada, "#notice", "The withdrawal is recorded");
+  assert.equal((await callAs("newcomer", "18+", "GET", "/v1/me/consent")).consent, "withdrawn");
+
   await follow(ada, "Regulator");
   await ada.getByLabel("To", { exact: true }).fill("2027-06-29");
   const [file] = await Promise.all([ada.waitForEvent("download"), press(ada, "Download the report")]);
@@ -219,4 +227,12 @@ test("after the console has moved and no browser has a key, each officer recover
   await see(ben, "#problem", "The key of this browser was revoked");
   await press(ben, "Log in with this browser");
   await see(ben, "output", "The key of this browser was revoked");
+});
+
+test("after Log out, the browser lets nobody in", async () => {
+  const { ada } = people;
+  ada.once("dialog", (dialog) => dialog.accept());
+  await submit(ada, "Log out");
+  await press(ada, "Log in with this browser");
+  await see(ada, "output", "Ask your operator for a new invitation");
 });

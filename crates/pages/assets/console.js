@@ -200,7 +200,10 @@ async function countOpenRequests() {
   find("#open-requests").textContent = count ? `${count} open` : "";
 }
 
-find("#logout").onclick = () => callRouter("/console/logout", null).then(() => location.assign("/console"), showNotice);
+find("#logout").onclick = () => {
+  if (session.person && !confirm("Log out? You then need a new invitation. To come back without one, just close this tab.")) return;
+  callRouter("/console/logout", null).then(() => location.assign("/console"), showNotice);
+};
 // The browser has kept this page for its Back button, and the login may have ended since.
 addEventListener("pageshow", ({ persisted }) => {
   if (!persisted) return;

@@ -29,7 +29,7 @@ use super::{Console, ConsoleError, SharedConsole};
 use crate::config::console::ConsoleConfig;
 
 const ENROLLMENT_DAYS: u32 = 90;
-const ENROLLMENT_COOKIE: &str = "enrollment";
+pub(super) const ENROLLMENT_COOKIE: &str = "enrollment";
 const CHALLENGE_LIFETIME: Duration = Duration::from_secs(60);
 /// A statement has another prefix, so a login's signature can't change the law.
 const LOGIN_PREFIX: &str = "bailiwick-login-1\n";

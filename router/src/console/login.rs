@@ -15,6 +15,7 @@ use bailiwick_proto::failure::Failure;
 use http::header::{AUTHORIZATION, SET_COOKIE};
 use http::{HeaderMap, StatusCode};
 
+use super::enrollment::ENROLLMENT_COOKIE;
 use super::guard::SESSION_COOKIE;
 use super::sessions::{SESSION_LIFETIME, SessionTokens, StaffSession, generate_secret};
 use super::{Console, ConsoleError, SharedConsole};
@@ -78,7 +79,11 @@ pub(super) async fn log_out(
     headers: HeaderMap,
 ) -> impl IntoResponse {
     console.end_session(&headers);
-    [(SET_COOKIE, console.config.format_cookie(SESSION_COOKIE, "", Duration::ZERO))]
+    // With the enrollment, whoever sits at this browser next could log in again.
+    let ended = [SESSION_COOKIE, ENROLLMENT_COOKIE];
+    AppendHeaders(
+        ended.map(|name| (SET_COOKIE, console.config.format_cookie(name, "", Duration::ZERO))),
+    )
 }
 
 impl Console {

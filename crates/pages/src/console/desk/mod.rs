@@ -178,7 +178,7 @@ pub fn render_user(request: &v1::DeskRequest, summary: &v1::UserSummary) -> Stri
             }
             @if has_certificate && summary.copy.is_none() { button.button.primary data-action="certificate" { "Download the certificate" } }
         }
-        @if summary.found { (requests::render_changes(summary)) }
+        (requests::render_changes(summary))
         details { summary { "This person's cases" } (render_case_table("This person's cases", &summary.cases)) }
     };
     part.into_string()

@@ -20,7 +20,7 @@ pub(super) fn render_intake(arrival_fields: &Markup) -> Markup {
     } }
 }
 
-/// Renders the choices that staff can record for a user.
+/// Renders the choices that staff can record for a user. A refusal also holds for one who is erased, or has yet to come.
 pub(super) fn render_changes(summary: &v1::UserSummary) -> Markup {
     let v1::Interests { categories, creators, languages, .. } =
         summary.declared_interests.clone().unwrap_or_default();
@@ -34,10 +34,10 @@ pub(super) fn render_changes(summary: &v1::UserSummary) -> Markup {
             button.button data-action="objection" data-question="Stop profiling this person? Only they can start it again." { "Record an objection" }
             button.button data-action="withdrawal" data-question="Withdraw this person's consent? Only they can give it again." { "Record a withdrawal" }
         }
-        details { summary { "Correct the interests" } form #interests {
+        @if summary.found { details { summary { "Correct the interests" } form #interests {
             @for (name, label, values) in lists { label { (label) ", one a line" textarea name=(name) rows="3" { (values.join("\n")) } } }
             button.button type="button" data-action="correction" { "Save the correction" }
-        } }
+        } } }
     }
 }
 
