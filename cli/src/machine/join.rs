@@ -2,13 +2,10 @@
 //!
 //! Every step can be repeated. The mark of the invitation is written last, and with it the command only serves.
 
-use std::env;
 use std::fs::{self, Permissions};
 use std::net::{IpAddr, Ipv4Addr};
 use std::os::unix::fs::PermissionsExt as _;
-use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use bailiwick_base::durable;
 use bailiwick_base::secret::{self, FileError};
@@ -35,12 +32,10 @@ use crate::setup::{JWKS_FILE, OperationError, read_or_empty};
 const MARK_FILE: &str = "joined";
 /// The machine's key until it has a certificate. The invitation admits only the first key that uses it.
 const PENDING_KEY_FILE: &str = "joining.key";
-const LINE_VARIABLE: &str = "BAILIWICK_INVITATION";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct JoinArgs {
-    /// The line of `bailiwick cluster invite`. With --invitation-file, it stays out of your shell's history.
-    #[arg(env = LINE_VARIABLE, hide_env_values = true)]
+    /// The line of `bailiwick cluster invite`. Other users of the machine can see an argument; a file is safer.
     #[arg(required_unless_present_any = ["invitation_file", "host", "edge"], conflicts_with = "invitation_file")]
     line: Option<String>,
     /// A file with that line.
@@ -122,22 +117,8 @@ fn close_secrets(dir: &Path) {
     }
 }
 
-/// Starts this process anew, with the line in its environment. All users of a machine can read a process's arguments, and
-/// a line may have the domain's keys.
-fn hide_line(line: &str) -> Result<(), OperationError> {
-    if !env::args_os().any(|word| word == line) {
-        return Ok(());
-    }
-    let mut words = env::args_os().filter(|word| word != line);
-    let name = words.next().unwrap_or_default();
-    let program = env::current_exe().map_err(OperationError::refused)?;
-    let error = Command::new(program).arg0(name).args(words).env(LINE_VARIABLE, line).exec();
-    Err(OperationError::refused(format!("can't hide the line ({error}); use --invitation-file")))
-}
-
 impl JoinArgs {
     pub(crate) async fn run(mut self) -> Result<(), OperationError> {
-        self.line.as_deref().map(hide_line).transpose()?;
         let stop = prepare_process(&self.process)?;
         let line = match (&self.line, &self.invitation_file) {
             (_, Some(file)) => Some(fs::read_to_string(file).map_err(FileError::io("read", file))?),

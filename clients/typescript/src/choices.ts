@@ -6,7 +6,11 @@ type Choice = Schemas["PutConsentRequest"];
 export const listAnswers = ({ purposes, ...others }: Choice): unknown[] =>
   Object.values({ ...others, ...purposes }).filter(Boolean);
 
-export const isRefusal = (answer: unknown): boolean => answer === "no" || answer === "off";
+export const isRefusal = (answer: unknown): boolean => /^(no|off|refused|withdrawn)$/.test(answer as string);
+
+/** Returns both choices as one. Where both answer a question, the later one counts. */
+export const joinChoices = (earlier: Choice | undefined, later: Choice): Choice =>
+  earlier ? { ...earlier, ...later, purposes: { ...earlier.purposes, ...later.purposes } } : later;
 
 /** Returns the choice without its permissions. */
 export const selectRefusals = (choice: Choice): Choice =>

@@ -1,7 +1,7 @@
 import { deferWhilePrerendering, isCrawler } from "./audience.js";
 import createClient, { type Client } from "openapi-fetch";
 
-import { isRefusal, listAnswers, selectRefusals } from "./choices.js";
+import { isRefusal, joinChoices, listAnswers, selectRefusals } from "./choices.js";
 import { DeviceStore } from "./device.js";
 import { PublicDocuments } from "./documents.js";
 import { BailiwickError, hasKind, isTransient } from "./error.js";
@@ -46,6 +46,8 @@ export class Bailiwick extends EventTarget {
   readonly #listeners = new AbortController();
   #guest?: Bailiwick;
   #revision?: string;
+  /** The refusals that no home has confirmed. They go out again before any event, list or permission. */
+  #unsent?: Schemas["PutConsentRequest"];
   /** Grows with each choice of the user. An answer from before a choice is not kept. */
   #epoch = 0;
 
@@ -124,7 +126,8 @@ export class Bailiwick extends EventTarget {
   }
 
   /** Sends the waiting events now. If it rejects, they go on waiting. */
-  flush(): Promise<void> {
+  async flush(): Promise<void> {
+    if (this.#unsent) await this.#sendChoice({});
     return this.#outbox.flush();
   }
 
@@ -149,7 +152,7 @@ export class Bailiwick extends EventTarget {
       // Events from before a consent must not arrive under it.
       await this.flush();
     }
-    if (!this.isGuest) this.#noteWrite(await this.#transport.call<Schemas["Consent"]>("PUT", "/v1/me/consent", choice));
+    if (!this.isGuest) await this.#sendChoice(choice);
     if (choice.toggle === "on") this.#setOptedOut(false);
     this.#announceChange();
   }
@@ -220,7 +223,22 @@ export class Bailiwick extends EventTarget {
     await Promise.all([this.flush(), this.#guest?.close()]);
   }
 
+  async #sendChoice(choice: Schemas["PutConsentRequest"]): Promise<void> {
+    const body = joinChoices(this.#unsent, choice);
+    const unsent = (this.#unsent = listAnswers(body).some(isRefusal) ? selectRefusals(body) : undefined);
+    let isSettled = true;
+    try {
+      this.#noteWrite(await this.#transport.call<Schemas["Consent"]>("PUT", "/v1/me/consent", body));
+    } catch (error) {
+      isSettled = !isTransient(error);
+      throw error;
+    } finally {
+      if (isSettled && this.#unsent === unsent) this.#unsent = undefined;
+    }
+  }
+
   async #fetchList(request: Schemas["RecommendRequest"]): Promise<List> {
+    if (this.#unsent) await this.#sendChoice({});
     const [epoch, revision] = [this.#epoch, this.#revision];
     const body = {
       revision,
@@ -255,6 +273,7 @@ export class Bailiwick extends EventTarget {
   }
 
   async #deliver(events: WaitingEvent[], place?: string): Promise<void> {
+    if (this.#unsent) await this.#sendChoice({});
     const body = { events, receipt: this.#store.read("receipt") };
     try {
       const answer = await this.#transport.call<Schemas["RecordEventsResponse"]>("POST", "/v1/events", body, { place });

@@ -136,3 +136,21 @@ test("a full or damaged storage loses no event, and other keys stay", async (t) 
   client.setStorageConsent(false);
   assert.deepEqual([...cluster.storage.entries.keys()], ["cart"]);
 });
+
+test("a withdrawal that has failed goes out again before any event or list", async (t) => {
+  const cluster = new FakeCluster(t);
+  for (const goOn of [(client) => client.recommend(), (client) => client.flush()]) {
+    const client = await browse(cluster, {});
+    cluster.goOffline();
+    await assert.rejects(cluster.settle(client.setConsent({ consent: "withdrawn", sensitive: "yes" })));
+    client.track(VIEW);
+    await assert.rejects(cluster.settle(goOn(client)));
+    cluster.down.clear();
+    cluster.calls.length = 0;
+    await cluster.settle(goOn(client));
+    await cluster.settle(client.close());
+    const posts = cluster.calls.filter(({ body }) => body);
+    assert.deepEqual(posts[0].body, { consent: "withdrawn", purposes: {} });
+    assert.equal(cluster.listCalls("/v1/events").length, 1);
+  }
+});
