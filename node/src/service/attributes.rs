@@ -34,7 +34,7 @@ impl CatalogService {
         grant: &CatalogGrant,
     ) -> Result<(), Failure> {
         self.catalog_group()?.require_log_version(LogVersion::PRIVATE_ATTRIBUTES)?;
-        let list = PrivateAttributesRecord { format: FORMAT, names, imported: Vec::new() };
+        let list = PrivateAttributesRecord { format: FORMAT, names, ..Default::default() };
         self.apply_change(Change::PutPrivateAttributes(list), grant).await
     }
 
@@ -67,8 +67,12 @@ impl CatalogService {
         }
 
         let names = self.list_attribute_names();
+        let PrivateAttributesRecord { names: listed, imported, listed_before, .. } = &list.value;
+        let can_add =
+            self.catalog_group()?.require_log_version(LogVersion::IMPORTED_ATTRIBUTES).is_ok();
+        // A name that staff have listed is added too, so that no stale list removes it.
         let is_new = |name: &String| {
-            !(names.private_attributes.contains(name)
+            !(if can_add { imported } else { listed }.contains(name)
                 || has_attribute_name(&names.public_attributes, name)
                 || has_attribute_name(PUBLIC_FIELDS, name))
         };
@@ -80,12 +84,12 @@ impl CatalogService {
         }
 
         let mut listed_by_staff =
-            list.value.names.iter().filter(|name| !list.value.imported.contains(name));
+            listed.iter().filter(|name| !imported.contains(name)).chain(listed_before);
         if listed_by_staff.any(|name| has_attribute_name(&remove, name)) {
             caller.require_scope(TokenScope::ItemsWrite)?;
         }
         // An earlier log can only replace the whole list, and a stale one would then publish these names.
-        if self.catalog_group()?.require_log_version(LogVersion::IMPORTED_ATTRIBUTES).is_err() {
+        if !can_add {
             let message = "the catalog still has the format of release 0.7; run `bailiwick cluster finalize-upgrade` in each domain, or list the private attributes with PUT /v1/shop";
             return Err(Failure::new(ErrorKind::Invalid, message));
         }

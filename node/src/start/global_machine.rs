@@ -141,7 +141,7 @@ mod tests {
             Change::PutPrivateAttributes(PrivateAttributesRecord {
                 format: FORMAT,
                 names: vec![name.into()],
-                imported: Vec::new(),
+                ..Default::default()
             })
         };
         let mut replica = SignedCatalog::new();

@@ -954,6 +954,9 @@ pub struct PrivateAttributesRecord {
     /// Those of `names` that an import has added. A new list does not remove them. From log version 17 on.
     #[prost(string, repeated, tag = "3")]
     pub imported: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Those of `imported` that staff had listed before. A feed's key can't publish them.
+    #[prost(string, repeated, tag = "4")]
+    pub listed_before: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Adds the names of an import to the private attributes, and removes others.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -56,7 +56,7 @@ pub(super) fn put_private_attributes(
             return refuse_long_list(&list);
         }
     }
-    store_list(&PrivateAttributesRecord { imported: stored.imported, ..list }, view)
+    store_list(&PrivateAttributesRecord { format: list.format, names: list.names, ..stored }, view)
 }
 
 /// Adds the names of an import, and removes the published ones. A command that a restore has undone only adds.
@@ -66,10 +66,14 @@ pub(super) fn change_private_attributes(
     view: &mut StateView<'_>,
 ) -> CatalogOutcome {
     let mut list = read_list(view);
-    for names in [&mut list.names, &mut list.imported] {
+    for names in [&mut list.names, &mut list.imported, &mut list.listed_before] {
         names.retain(|name| is_undone || !has_attribute_name(&change.remove, name));
-        add_names(names, &change.add);
     }
+    let by_staff = |name: &&String| list.names.contains(name) && !list.imported.contains(name);
+    let listed: Vec<_> = change.add.iter().filter(by_staff).cloned().collect();
+    add_names(&mut list.listed_before, &listed);
+    add_names(&mut list.names, &change.add);
+    add_names(&mut list.imported, &change.add);
     if !change.add.is_empty() && list.names.len() > ATTRIBUTES_MAX {
         return refuse_long_list(&list);
     }

@@ -103,7 +103,7 @@ fn saved_texts_lose_an_attribute_that_has_become_private() {
     };
     assert_eq!(count_matches(&replica), 1);
     let names = vec!["tags".to_owned()];
-    let list = PrivateAttributesRecord { format: FORMAT, names, imported: Vec::new() };
+    let list = PrivateAttributesRecord { format: FORMAT, names, ..Default::default() };
     replica.apply(Change::PutPrivateAttributes(list));
     assert_eq!(count_matches(&replica), 0);
 }

@@ -19,7 +19,7 @@ fn to_names(names: &str) -> Vec<String> {
 
 fn put_list(replica: &mut CatalogReplica, names: &str) {
     let list =
-        PrivateAttributesRecord { format: FORMAT, names: to_names(names), imported: Vec::new() };
+        PrivateAttributesRecord { format: FORMAT, names: to_names(names), ..Default::default() };
     assert_eq!(replica.apply(Change::PutPrivateAttributes(list)).refused, "");
 }
 

@@ -33,7 +33,7 @@ fn set_private(shop: &mut CatalogReplica, names: &[&str]) {
     let row = PrivateAttributesRecord {
         format: FORMAT,
         names: from_json(json!(names)),
-        imported: Vec::new(),
+        ..Default::default()
     };
     assert_eq!(shop.apply(Change::PutPrivateAttributes(row)).changed, 1);
 }

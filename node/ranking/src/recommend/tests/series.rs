@@ -172,7 +172,7 @@ fn for_a_browser_a_private_attribute_is_an_unknown_one() {
     viewer.replica.apply(Change::PutPrivateAttributes(PrivateAttributesRecord {
         format: FORMAT,
         names,
-        imported: Vec::new(),
+        ..Default::default()
     }));
     viewer.with_request(&json!({"distinct": "label"}), |request, catalog| {
         let page = recommend_items(&request, catalog);
