@@ -18,15 +18,15 @@ use super::retrying_client::RetryingClient;
 
 /// [`ItemMetadata::DRAFT_DATE`](bailiwick_core::ranking::ItemMetadata::DRAFT_DATE), as the API writes it.
 pub(super) const DRAFT_DATE: &str = "9999-01-01T00:00:00Z";
-/// The date of a private record. It is a draft that no full export ends.
+/// The date of a draft that only a status ends, such as a private record.
 const PRIVATE_DATE: &str = "9999-01-02T00:00:00Z";
 
 /// The reason why visitors don't see a stored item.
 enum Unpublished {
     /// A draft of the file's own source. A full export ends it too.
     OwnDraft,
-    /// Another source's draft, or a private record, with its date. Only a status ends it.
-    OtherDraft(String),
+    /// A private record, or another source's draft. Only a status ends it, even after this file has taken it over.
+    OtherDraft,
     /// The item has this time of publication, which is still to come.
     Launch(String),
 }
@@ -57,7 +57,8 @@ impl DraftItems {
         file: &ItemFile,
         flags: &ItemArgs,
     ) -> Result<(), ImportError> {
-        let changes_drafts = self.has_publication || flags.replace || flags.hide_missing;
+        let changes_drafts =
+            self.has_publication || flags.replace || flags.hide_missing || flags.source.is_some();
         if !changes_drafts && file.restricted_ids().is_empty() {
             return Ok(());
         }
@@ -89,14 +90,15 @@ impl DraftItems {
         let date = item.published_at();
         if date != PRIVATE_DATE && file.restricted_ids().contains(&item.item) {
             self.withdrawn_count += u64::from(item.available != Some(false));
-            return Some(build_draft_patch(PRIVATE_DATE));
+            let is_doubtful = file.find_doubt(&item.item).is_some();
+            return Some(build_draft_patch(if is_doubtful { DRAFT_DATE } else { PRIVATE_DATE }));
         }
 
         // The new id of a renamed item starts as a draft without a title or a source.
         let is_own = is_covered(item, flags) || item.title.is_empty();
         let reason = match date {
             DRAFT_DATE if is_own => Some(Unpublished::OwnDraft),
-            DRAFT_DATE | PRIVATE_DATE => Some(Unpublished::OtherDraft(date.to_owned())),
+            DRAFT_DATE | PRIVATE_DATE => Some(Unpublished::OtherDraft),
             _ if self.in_file.contains(&item.item) => return Some(build_draft_patch(DRAFT_DATE)),
             _ => {
                 let is_ahead = date.parse().is_ok_and(|at: Timestamp| at > Timestamp::now());
@@ -126,7 +128,7 @@ impl DraftItems {
             _ if row.is_published.is_some() => own_date.unwrap_or_default(),
             Unpublished::OwnDraft if flags.hide_missing => own_date.unwrap_or_default(),
             Unpublished::OwnDraft => DRAFT_DATE.to_owned(),
-            Unpublished::OtherDraft(date) => date.clone(),
+            Unpublished::OtherDraft => PRIVATE_DATE.to_owned(),
         })
     }
 }

@@ -334,7 +334,8 @@ impl ItemFile {
         Ok(ReadSummary { notes, doubt, ..summary })
     }
 
-    fn find_doubt(&self, id: &str) -> Option<&String> {
+    /// Returns the question that keeps a record from being an item, if there is one.
+    pub fn find_doubt(&self, id: &str) -> Option<&String> {
         self.groups.find_group(id)?.limits.doubt.as_ref()
     }
 
