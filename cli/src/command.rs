@@ -10,7 +10,8 @@ use clap::{Parser, Subcommand};
 
 use crate::telemetry::{LogFormat, Telemetry};
 use crate::{
-    bench, cluster, console, export, import, learn, machine, pki, policy, rights, serve, standalone,
+    bench, cluster, console, export, import, learn, local_secrets, machine, pki, policy, rights,
+    serve, standalone,
 };
 
 /// An edge-distributed recommendation cluster with jurisdiction-aware routing.
@@ -84,9 +85,13 @@ enum CliCommand {
 
 /// Runs the command that the process's arguments name.
 pub fn main() -> ExitCode {
+    local_secrets::hide_arguments();
     crate::allocator::configure_purge();
     crate::open_files::raise_limit();
-    let Cli { command, log_format } = Cli::parse();
+    let Cli { command, log_format } = Cli::parse_from(local_secrets::read_arguments());
+    if matches!(command, CliCommand::User(_) | CliCommand::Export(_)) {
+        local_secrets::close_output();
+    }
     let is_server =
         matches!(command, CliCommand::Node(_) | CliCommand::Router(_) | CliCommand::Join(_))
             || matches!(&command, CliCommand::Serve(args) if args.has_server_log());

@@ -3,7 +3,7 @@
 use bailiwick_cli_client::{ClientError, RouterArgs};
 use http::StatusCode;
 
-use crate::setup::print_line;
+use crate::setup::print_secret;
 
 /// The console answers with a page, so only its status tells the cause.
 fn explain_refusal(error: ClientError) -> ClientError {
@@ -26,6 +26,6 @@ pub(crate) async fn print_link(args: RouterArgs) -> Result<(), ClientError> {
     let console = args.connect_console()?;
     let link = args.connect(None)?.fetch_console_link(&console).await.map_err(explain_refusal)?;
     eprintln!("This link opens the console once, within 15 minutes.");
-    print_line(link);
+    print_secret(link);
     Ok(())
 }

@@ -20,6 +20,7 @@ mod console;
 mod export;
 mod import;
 mod learn;
+mod local_secrets;
 mod machine;
 mod open_files;
 pub mod pki;

@@ -12,7 +12,7 @@ use super::folder::SETTINGS_FILE;
 use super::{OperatorSession, RestoreOptions};
 use crate::setup::places::{find_hosted_packs, write_hosted_packs};
 use crate::setup::settings::{advertised_addresses, check_settings};
-use crate::setup::{JWKS_FILE, OperationError, print_line, read_or_empty};
+use crate::setup::{JWKS_FILE, OperationError, print_line, print_secret, read_or_empty};
 
 /// Gives the folder's trust bundle to the nodes of all domains. Returns a line for each domain that may lack it.
 async fn send_trust_to_all(dir: &Path) -> Vec<String> {
@@ -149,7 +149,7 @@ impl InitArgs {
         };
         // --node would count as a running node of the new domain.
         let access = AccessArgs { node: None, ..access.clone() };
-        OperatorSession::open(&access)?.invite(&machine).await.map(print_line)
+        OperatorSession::open(&access)?.invite(&machine).await.map(print_secret)
     }
 }
 

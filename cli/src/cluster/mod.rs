@@ -35,7 +35,7 @@ pub(crate) use self::local_operator::{LocalInvitee, LocalOperator};
 pub(crate) use self::server_keys::KeyArgs;
 use self::session::OperatorSession;
 pub(crate) use self::staff::StaffArgs;
-use crate::setup::{OperationError, print_line};
+use crate::setup::{OperationError, print_secret};
 
 impl ClusterArgs {
     pub(crate) async fn run(self) -> Result<(), OperationError> {
@@ -48,7 +48,7 @@ impl ClusterArgs {
             ClusterCommand::Init(args) => args.run(&access).await,
             ClusterCommand::Invite(args) => {
                 let session = OperatorSession::open(&access.with_domain_of_region(&args.region))?;
-                session.invite(&args).await.map(print_line)
+                session.invite(&args).await.map(print_secret)
             }
             ClusterCommand::Status { json } => StatusArgs { access, json }.run().await,
             ClusterCommand::Drain { name, undo: false } => open()?.drain(&name).await,
@@ -58,7 +58,7 @@ impl ClusterArgs {
                 open()?.remove_first_machine(&name).await
             }
             ClusterCommand::Replace { name, with, host, port } => {
-                open()?.replace(name, with, host, port).await.map(print_line)
+                open()?.replace(name, with, host, port).await.map(print_secret)
             }
             ClusterCommand::Recover { lost, accept_loss } => {
                 open()?.recover(&lost, accept_loss).await

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep};
 
 use super::OperatorSession;
 use super::args::AccessArgs;
-use crate::setup::{OperationError, print_line};
+use crate::setup::{OperationError, print_line, print_secret};
 
 /// The time that a node gets to learn of a key. One that is down delays the command by as much.
 const CATCH_UP_TIME_MAX: Duration = Duration::from_secs(3);
@@ -103,7 +103,7 @@ impl KeyArgs {
                     "The key {name} of domain {} is shown only now. Keep it on your servers.",
                     session.domain()
                 );
-                print_line(secret);
+                print_secret(secret);
                 Ok(())
             }
             KeyCommand::List => {
@@ -164,7 +164,7 @@ async fn revoke_key(access: &AccessArgs, name: &NodeName) -> Result<(), Operatio
 }
 
 impl OperatorSession {
-    /// Makes a key, and revokes an earlier one of its name. Returns the secret.
+    /// Makes a key, and revokes an earlier one of its name, whose users it keeps. Returns the secret.
     pub(super) async fn replace_server_key(
         &self,
         name: NodeName,

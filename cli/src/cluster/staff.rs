@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep};
 use super::OperatorSession;
 use super::args::AccessArgs;
 use crate::setup::places::{read_owners, write_owners};
-use crate::setup::{OperationError, print_line};
+use crate::setup::{OperationError, print_line, print_secret};
 
 /// An author and two approvers can loosen a rule. Fewer could never undo a tightening.
 const FIRST_PEOPLE_MIN: usize = 3;
@@ -89,7 +89,7 @@ impl Invitee {
     /// Asks the console for the invitation. A router that has restarted gives a new link.
     async fn follow_up(&mut self, console: &ApiClient) -> Result<(), ClientError> {
         match console.post("/console/invitations", &self.request).await? {
-            InvitationState::Created(link) => print_line(format_args!("{}: {link}", self.person)),
+            InvitationState::Created(link) => print_secret(format_args!("{}: {link}", self.person)),
             InvitationState::Open => {}
             InvitationState::Accepted(key) => {
                 eprintln!("{} has joined, with the key {key}", self.person);

@@ -35,7 +35,7 @@ const PENDING_KEY_FILE: &str = "joining.key";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct JoinArgs {
-    /// The line of `bailiwick cluster invite`. Other users of the machine can see an argument; a file is safer.
+    /// The line of `bailiwick cluster invite`. With --invitation-file, it stays out of your shell's history.
     #[arg(required_unless_present_any = ["invitation_file", "host", "edge"], conflicts_with = "invitation_file")]
     line: Option<String>,
     /// A file with that line.

@@ -11,7 +11,7 @@ use sha2::{Digest as _, Sha256};
 use crate::setup::OperationError;
 
 pub(crate) const FORMAT: u32 = 1;
-const PREFIX: &str = "bailiwick-invitation-";
+pub(crate) const PREFIX: &str = "bailiwick-invitation-";
 const CHECKSUM_BYTES: usize = 4;
 
 fn checksum(body: &[u8]) -> Vec<u8> {

@@ -29,3 +29,9 @@ pub(crate) fn read_or_empty(path: &Path) -> Result<String, FileError> {
 pub(crate) fn print_line(text: impl std::fmt::Display) {
     let _ = writeln!(std::io::stdout(), "{text}");
 }
+
+/// Prints a key, an invitation or a link that logs somebody in.
+pub(crate) fn print_secret(text: impl std::fmt::Display) {
+    crate::local_secrets::close_output();
+    print_line(text);
+}

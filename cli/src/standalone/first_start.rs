@@ -30,7 +30,11 @@ impl ServePlan {
     pub(super) async fn set_up_in_child(&self) -> Result<(), OperationError> {
         let program = std::env::current_exe().map_err(OperationError::refused)?;
         let mut child = tokio::process::Command::new(&program)
-            .args(std::env::args_os().skip(1).filter(|word| word != "--with-parent"))
+            .args(
+                crate::local_secrets::read_arguments()
+                    .skip(1)
+                    .filter(|word| word != "--with-parent"),
+            )
             .args(["--no-serve", "--with-parent"])
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
