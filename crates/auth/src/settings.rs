@@ -147,7 +147,9 @@ impl TokenSettings {
     ) -> Result<(), String> {
         let first = self.first_issuer.as_ref().and_then(|name| self.issuers.get_key_value(name));
         if key.users_of.is_empty() {
+            // `serve` can't start without its own key, which imports too.
             if stores_users(key)
+                && !key.scopes.iter().any(|scope| scope == TokenScope::PolicyRead.as_str())
                 && let Some(advice) = self.find_users_advice(existing)
             {
                 return Err(advice);
