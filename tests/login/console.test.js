@@ -101,8 +101,11 @@ test("a person logs in, acts with the own token, and logs out", async () => {
   for (const headers of [{}, { "x-csrf-token": "0" }, { ...own, origin: issuer }]) {
     assert.equal((await post("/console/logout", headers)).status, 403);
   }
+  const readPrompt = async () => new URL((await visit("/console/login")).next).searchParams.get("prompt");
+  assert.notEqual(await readPrompt(), "login");
   assert.equal((await post("/console/logout", own)).status, 200);
   assert.equal((await visit("/console")).status, 401);
+  assert.match(await readPrompt(), /login/);
 });
 
 test("another state, nonce, challenge or browser gets no session, nor does a token without the scope", async () => {

@@ -1,6 +1,7 @@
 """An import publishes only what is meant for visitors, and links nothing against a refusal."""
 
 import json
+import subprocess
 
 from harness import PROGRAM, Login, Process, call, eventually, require
 from test_serve import ServeStory, find_free_port
@@ -54,6 +55,18 @@ class Publication(ServeStory):
         self.assertRegex(self.import_items(json.dumps(lines), code=1), "no item was stored.*128")
         self.assertEqual([self.read_as_staff("items"), self.read_as_staff("attributes")], before)
 
+    def test_no_stale_list_and_no_feed_publishes_what_staff_had_listed_before_an_import(self):
+        self.open_with_feed()
+        shop = f"{self.edge}/v1/shop"
+        require(shop, "PUT", {"name": "Velo", "private_attributes": ["margin"]}, self.key)
+        self.import_items("id,title,margin\ntee,Tee,63%\n", "--attribute", "margin")
+        require(shop, "PUT", {"name": "Velo", "private_attributes": []}, self.key)
+        publish = (f"{self.edge}/v1/attributes", "PATCH", {"publish": ["margin"]})
+        self.assertEqual(call(*publish, self.feed)[0], 403)
+        self.assertEqual(self.read_as_visitor("tee"), {})
+        require(*publish, self.key)
+        self.assertEqual(self.read_as_visitor("tee"), {"margin": "63%"})
+
     def test_drafts_and_hidden_items_stay_so_whatever_a_feed_says(self):
         self.open_with_feed()
         self.import_items(PRODUCTS)
@@ -93,7 +106,8 @@ class Publication(ServeStory):
         feed = "id,title,release date\ncap,Cap,\nvip,Deal,\npot,Pot,2020-01-01\n"
         for flags in ([], ["--replace"], ["--hide-missing"]):
             self.import_items(feed, *flags)
-        self.import_items("id,title\ntee,Tee\n", "--source", "partner", "--hide-missing")
+        for flags in ([], ["--hide-missing"], ["--hide-missing"]):
+            self.import_items("id,title\ntee,Tee\n", "--source", "partner", *flags)
         self.assertEqual([self.read_as_visitor(name) for name in ("cap", "tee", "vip")], [None] * 3)
 
         self.import_items("id,title,release date\ncap,Cap,2020-01-01\n")
@@ -105,6 +119,10 @@ class Publication(ServeStory):
         self.import_items("id,sku,title,status\ncap,C1,Cap,public\ntee,T1,Tee,draft\n", *flags)
         self.import_items("id,sku,title\nhat,C1,Hat\ntee,T1,Tee\n", *flags)
         self.assertEqual([self.read_as_visitor(name) for name in ("hat", "tee")], [{}, {}])
+
+        for age, code, seen in [("adultish", 1, None), ("0", 0, {})]:
+            self.import_items(f"id,title,min_age\nhat,Hat,0\ntee,Tee,{age}\n", *flags, code=code)
+            self.assertEqual(self.read_as_visitor("tee"), seen)
 
     def test_an_exported_line_publishes_no_attribute_that_was_private(self):
         self.open_with_feed()
@@ -179,6 +197,13 @@ class Refusals(ServeStory):
         self.assertEqual(import_cells("withdrawn,off,off"), ["granted", "on", "on"])
         self.assertEqual(import_cells("granted,on,"), ["granted", "on", "on"])
         self.assertEqual(import_cells("granted,off,off"), ["granted", "off", "off"])
+
+    def test_only_its_owner_can_read_a_redirected_key_or_export(self):
+        for words in (["key", "create", "app"], ["user", "export", "anna", "--home", "DE"]):
+            with (file := self.root / words[0]).open("w") as output:
+                file.chmod(0o644)
+                subprocess.run([PROGRAM, *words], cwd=self.shop, stdout=output, check=True)
+            self.assertEqual(file.stat().st_mode & 0o777, 0o600)
 
     def test_no_withdrawal_reports_success_while_it_may_miss_the_backend_s_user(self):
         login, url = Login(self.root), f"{self.edge}/v1/me/consent"

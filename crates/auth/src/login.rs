@@ -93,11 +93,20 @@ impl LoginClient {
             .map_err(LoginError::Provider)
     }
 
-    /// Returns the provider's page to which the browser goes.
-    pub async fn begin_login(&self, secret: &str) -> Result<String, LoginError> {
+    /// Returns the provider's page to which the browser goes. After a logout, the provider's own session must not suffice.
+    pub async fn begin_login(
+        &self,
+        secret: &str,
+        follows_logout: bool,
+    ) -> Result<String, LoginError> {
         let document = self.discover().await?;
         let mut url = document.find_url("authorization_endpoint").map_err(LoginError::Provider)?;
-        url.query_pairs_mut().extend_pairs(&self.settings.parameters).extend_pairs([
+        let mut parameters = self.settings.parameters.clone();
+        if follows_logout {
+            let prompt = parameters.entry("prompt".to_owned()).or_default();
+            *prompt = format!("{prompt} login").trim_start().to_owned();
+        }
+        url.query_pairs_mut().extend_pairs(parameters).extend_pairs([
             ("response_type", "code"),
             ("client_id", &self.settings.client_id),
             ("redirect_uri", &self.settings.redirect_url),

@@ -23,6 +23,9 @@ use super::{Console, ConsoleError, SharedConsole};
 pub(super) const LOGOUT_PATH: &str = "/console/logout";
 /// The cookie with the secret of an unfinished login, and the page that the person wants.
 const LOGIN_COOKIE: &str = "login";
+/// The cookie of a browser whose last login has ended with a logout.
+const LOGOUT_COOKIE: &str = "logout";
+const LOGOUT_MEMORY: Duration = Duration::from_hours(90 * 24);
 const LOGIN_TIME_MAX: Duration = Duration::from_secs(600);
 /// A token is renewed this long before its end.
 const RENEWAL_MARGIN_MS: i64 = 30_000;
@@ -41,11 +44,13 @@ pub(super) fn limit_target(target: &str) -> &str {
 
 pub(super) async fn begin_login(
     State(console): SharedConsole,
+    headers: HeaderMap,
     Query(query): Query<PageQuery>,
 ) -> Result<impl IntoResponse, ConsoleError> {
+    let follows_logout = console.config.read_cookie(&headers, LOGOUT_COOKIE).is_some();
     let secret = generate_secret();
     let target = limit_target(query.get("next").map_or("", String::as_str));
-    let provider_page = console.require_provider()?.begin_login(&secret).await?;
+    let provider_page = console.require_provider()?.begin_login(&secret, follows_logout).await?;
     let cookie =
         console.config.format_cookie(LOGIN_COOKIE, &format!("{secret}:{target}"), LOGIN_TIME_MAX);
     Ok(([(SET_COOKIE, cookie)], Redirect::to(&provider_page)))
@@ -61,7 +66,10 @@ pub(super) async fn finish_login(
     let (secret, target) = begun.unzip();
     let response = match console.redeem_code(secret, &query).await {
         Ok(session) => {
-            console.enter_console(Arc::new(session), &headers, target.unwrap_or_default())
+            let entered =
+                console.enter_console(Arc::new(session), &headers, target.unwrap_or_default());
+            let ended = console.config.format_cookie(LOGOUT_COOKIE, "", Duration::ZERO);
+            (AppendHeaders([(SET_COOKIE, ended)]), entered).into_response()
         }
         Err(error) => console.offer_login(&error.to_string(), target.unwrap_or_default()),
     };
@@ -79,11 +87,13 @@ pub(super) async fn log_out(
     headers: HeaderMap,
 ) -> impl IntoResponse {
     console.end_session(&headers);
-    // With the enrollment, whoever sits at this browser next could log in again.
-    let ended = [SESSION_COOKIE, ENROLLMENT_COOKIE];
-    AppendHeaders(
-        ended.map(|name| (SET_COOKIE, console.config.format_cookie(name, "", Duration::ZERO))),
-    )
+    // Whoever sits at this browser next must get in neither by its enrollment nor by the provider's session.
+    let cookies = [
+        console.config.format_cookie(SESSION_COOKIE, "", Duration::ZERO),
+        console.config.format_cookie(ENROLLMENT_COOKIE, "", Duration::ZERO),
+        console.config.format_cookie(LOGOUT_COOKIE, "1", LOGOUT_MEMORY),
+    ];
+    AppendHeaders(cookies.map(|cookie| (SET_COOKIE, cookie)))
 }
 
 impl Console {

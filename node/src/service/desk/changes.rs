@@ -40,6 +40,12 @@ impl UserService {
                 let message = "there is no such person here: check the id and the home";
                 return Err(Failure::new(ErrorKind::NotFound, message));
             }
+            let staff = call.staff.require_token()?;
+            if self.list_issuers(staff, &call.query, self.context.domain()).len() > 1 {
+                let message =
+                    "no issuer has this id yet, so name the one at which the person will log in";
+                return Err(Failure::invalid_field("issuer", message));
+            }
             let case = self.describe_case(&call, &user, kind, false);
             let case = self.answer_case(&call.staff, case).await?;
             self.change_consent(&call.subject, &list_refusals(kind)).await?;
