@@ -6,7 +6,7 @@ import { minify } from "terser";
 
 const TARGET = "../../crates/pages/assets/row.js";
 /** Every page of a shop loads the script. */
-const BYTES_MAX = 51_500;
+const BYTES_MAX = 51_700;
 const BANNER = `// Generated from clients/typescript/src/row/script.ts by \`npm run build\`. Do not edit.
 /*! Includes openapi-fetch.\n${readFileSync("node_modules/openapi-fetch/LICENSE", "utf8")}*/`;
 

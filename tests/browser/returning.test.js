@@ -37,7 +37,7 @@ async function answerAsShop(request, response) {
   const row = `<script src="${edges.eu}/assets/row.js"></script><script>(${watchRow})()</script>
     <bailiwick-row token-url="/token" user="anna" limit="4" edge="${edges.eu} ${edges.us}">
     <template><b>{title}</b></template><p slot="fallback">Our bestsellers</p></bailiwick-row>`;
-  const pages = { "/row": row, "/ahead": `<script type="speculationrules">{"prerender": [{"urls": ["/row${search}"]}]}</script>` };
+  const pages = { "/row": row, "/cards": row.replace(/<template>.*<\/template>/, ""), "/ahead": `<script type="speculationrules">{"prerender": [{"urls": ["/row${search}"]}]}</script>` };
   return response.writeHead(200, { "Content-Type": "text/html" }).end(`<!doctype html><html lang="en"><title>Shop</title>${pages[pathname] ?? ""}`);
 }
 
@@ -116,6 +116,17 @@ for (const [status, cause] of [[401, "after a logout"], [503, "while the shop ca
     assert.match(failure, /token-url answered/);
   });
 }
+
+test("Less of this on a guest's row that stands in for hers reaches her home", async (t) => {
+  tokenStatus = 503;
+  const page = await openPage(t, `${shop}/cards`);
+  await page.getByRole("button", { name: /^Less of this/ }).first().click();
+  tokenStatus = 200;
+  await page.evaluate(() => window.findRow().client.flush());
+  const { events } = await callAsShop(ANNA, "GET", "/v1/me/export");
+  const { item } = events.find(({ kind }) => kind === "block");
+  await callAsShop(ANNA, "POST", "/v1/events", { events: [{ id: "unblock-1", item, kind: "unblock" }] });
+});
 
 test("a page that was prerendered before a withdrawal shows no personal row", async (t) => {
   const tab = await plainBrowser.openTab(t, `${shop}/ahead`);

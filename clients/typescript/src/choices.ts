@@ -8,12 +8,17 @@ export const listAnswers = ({ purposes, ...others }: Choice): unknown[] =>
 
 export const isRefusal = (answer: unknown): boolean => /^(no|off|refused|withdrawn)$/.test(answer as string);
 
-/** Returns both choices as one. Where both answer a question, the later one counts. */
-export const joinChoices = (earlier: Choice | undefined, later: Choice): Choice =>
-  earlier ? { ...earlier, ...later, purposes: { ...earlier.purposes, ...later.purposes } } : later;
-
-/** Returns the choice without its permissions. */
-export const selectRefusals = (choice: Choice): Choice =>
+const selectAnswers = (choice: Choice, isKept: (answer: unknown) => boolean): Choice =>
   JSON.parse(JSON.stringify(choice), (_, value: unknown) =>
-    typeof value === "object" || isRefusal(value) ? value : undefined,
+    value && (typeof value === "object" || isKept(value)) ? value : undefined,
   ) as Choice;
+
+/** Returns both choices as one. Where both answer a question, the later one counts. */
+export function joinChoices(earlier: Choice | undefined, later: Choice): Choice {
+  const answers = selectAnswers(later, Boolean);
+  return earlier ? { ...earlier, ...answers, purposes: { ...earlier.purposes, ...answers.purposes } } : later;
+}
+
+/** Returns the choice without its permissions, if it refuses anything. */
+export const selectRefusals = (choice: Choice): Choice | undefined =>
+  listAnswers(choice).some(isRefusal) ? selectAnswers(choice, isRefusal) : undefined;

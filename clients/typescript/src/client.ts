@@ -148,13 +148,14 @@ export class Bailiwick extends EventTarget {
       // A refusal must not wait for events, whose edge may be down.
       this.#forgetLists();
     } else {
-      if (listAnswers(choice).some(isRefusal)) await this.setConsent(selectRefusals(choice));
+      const refusals = selectRefusals(choice);
+      if (refusals) await this.setConsent(refusals);
       // Events from before a consent must not arrive under it.
       await this.flush();
     }
     if (!this.isGuest) await this.#sendChoice(choice);
     if (choice.toggle === "on") this.#setOptedOut(false);
-    this.#announceChange();
+    this.#announceChange(choice);
   }
 
   /**
@@ -225,12 +226,12 @@ export class Bailiwick extends EventTarget {
 
   async #sendChoice(choice: Schemas["PutConsentRequest"]): Promise<void> {
     const body = joinChoices(this.#unsent, choice);
-    const unsent = (this.#unsent = listAnswers(body).some(isRefusal) ? selectRefusals(body) : undefined);
+    const unsent = (this.#unsent = selectRefusals(body));
     let isSettled = true;
     try {
       this.#noteWrite(await this.#transport.call<Schemas["Consent"]>("PUT", "/v1/me/consent", body));
     } catch (error) {
-      isSettled = !isTransient(error);
+      isSettled = hasKind(error, "invalid", "refused");
       throw error;
     } finally {
       if (isSettled && this.#unsent === unsent) this.#unsent = undefined;
@@ -339,14 +340,17 @@ export class Bailiwick extends EventTarget {
     this.#history.clear();
   }
 
-  #announceChange(): void {
+  #announceChange(choice?: Schemas["PutConsentRequest"]): void {
     this.#forgetLists();
     this.dispatchEvent(new Event("change"));
-    tellOtherTabs({ subject: this.#transport.tokens?.subject, revision: this.#revision });
+    tellOtherTabs({ subject: this.#transport.tokens?.subject, revision: this.#revision, choice });
   }
 
-  #followOtherTab({ subject, revision }: ChoiceNotice): void {
-    if (subject === this.#transport.tokens?.subject) this.#noteWrite({ revision });
+  #followOtherTab({ subject, revision, choice = {} }: ChoiceNotice): void {
+    if (subject === this.#transport.tokens?.subject) {
+      this.#noteWrite({ revision });
+      this.#unsent &&= selectRefusals(joinChoices(this.#unsent, choice));
+    }
     this.revalidate();
   }
 

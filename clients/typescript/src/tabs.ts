@@ -1,9 +1,13 @@
 // Tells the site's other tabs that the user has made a privacy choice. Nothing is stored for that.
 
+import type { Schemas } from "./types.js";
+
 /** With the revision, another tab of the same user reads no replica that lacks the choice. */
 export interface ChoiceNotice {
   subject?: string;
   revision?: string;
+  /** It replaces an earlier refusal that such a tab could not deliver. */
+  choice?: Schemas["PutConsentRequest"];
 }
 
 let channel: BroadcastChannel | undefined;

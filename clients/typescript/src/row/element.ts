@@ -84,6 +84,8 @@ export class BailiwickRow extends BaseElement {
   #needsRender = true;
   /** Counts the loads. Only the last one may show its list. */
   #loads = 0;
+  /** Whether the last load has failed for a reason that will pass. */
+  #hasOutage?: boolean;
 
   constructor() {
     super();
@@ -185,6 +187,7 @@ export class BailiwickRow extends BaseElement {
       }
     }
     if (load !== this.#loads) return;
+    this.#hasOutage = isOutage;
     placeQuestion(this, { question: this.#question, isLoading: false });
     // A hidden page asks when it is shown again.
     const retry = () => document.hidden || this.#recheck();
@@ -352,6 +355,8 @@ export class BailiwickRow extends BaseElement {
         },
         onBlock: (isBlocked, announcement) => {
           client.track(isBlocked ? { ...place, kind: "dislike" } : { item: ranked.item, kind: "unblock" });
+          // A guest's list stands in, and its client tells no home.
+          if (this.#hasOutage) this.#activeClient?.track({ item: ranked.item, kind: isBlocked ? "block" : "unblock" });
           this.#status.textContent = announcement;
         },
       });
