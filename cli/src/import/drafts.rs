@@ -25,8 +25,8 @@ const PRIVATE_DATE: &str = "9999-01-02T00:00:00Z";
 enum Unpublished {
     /// A draft of the file's own source. A full export ends it too.
     OwnDraft,
-    /// A private record, or another source's draft. Only a status ends it, even after this file has taken it over.
-    OtherDraft,
+    /// A private record, or another source's draft, with its next date. Only a status ends it.
+    OtherDraft(&'static str),
     /// The item has this time of publication, which is still to come.
     Launch(String),
 }
@@ -88,24 +88,30 @@ impl DraftItems {
         flags: &ItemArgs,
     ) -> Option<v1::PatchItemRequest> {
         let date = item.published_at();
+        let is_ahead = date.parse().is_ok_and(|at: Timestamp| at > Timestamp::now());
         if date != PRIVATE_DATE && file.restricted_ids().contains(&item.item) {
             self.withdrawn_count += u64::from(item.available != Some(false));
-            let is_doubtful = file.find_doubt(&item.item).is_some();
-            return Some(build_draft_patch(if is_doubtful { DRAFT_DATE } else { PRIVATE_DATE }));
+            return Some(build_draft_patch(match file.is_only_doubtful(&item.item) {
+                true if is_ahead => date,
+                true => DRAFT_DATE,
+                false => PRIVATE_DATE,
+            }));
         }
 
         // The new id of a renamed item starts as a draft without a title or a source.
         let is_own = is_covered(item, flags) || item.title.is_empty();
         let reason = match date {
-            DRAFT_DATE if is_own => Some(Unpublished::OwnDraft),
-            DRAFT_DATE | PRIVATE_DATE => Some(Unpublished::OtherDraft),
-            _ if self.in_file.contains(&item.item) => return Some(build_draft_patch(DRAFT_DATE)),
-            _ => {
-                let is_ahead = date.parse().is_ok_and(|at: Timestamp| at > Timestamp::now());
-                is_ahead.then(|| Unpublished::Launch(date.to_owned()))
+            DRAFT_DATE if is_own => Unpublished::OwnDraft,
+            DRAFT_DATE if flags.source.is_none() && !flags.replace => {
+                Unpublished::OtherDraft(DRAFT_DATE)
             }
+            // A file that takes over another source's draft must not end it the next time.
+            DRAFT_DATE | PRIVATE_DATE => Unpublished::OtherDraft(PRIVATE_DATE),
+            _ if self.in_file.contains(&item.item) => return Some(build_draft_patch(DRAFT_DATE)),
+            _ if is_ahead => Unpublished::Launch(date.to_owned()),
+            _ => return None,
         };
-        self.in_catalog.extend(reason.map(|reason| (item.item.clone(), reason)));
+        self.in_catalog.insert(item.item.clone(), reason);
         None
     }
 
@@ -128,7 +134,7 @@ impl DraftItems {
             _ if row.is_published.is_some() => own_date.unwrap_or_default(),
             Unpublished::OwnDraft if flags.hide_missing => own_date.unwrap_or_default(),
             Unpublished::OwnDraft => DRAFT_DATE.to_owned(),
-            Unpublished::OtherDraft => PRIVATE_DATE.to_owned(),
+            Unpublished::OtherDraft(date) => (*date).to_owned(),
         })
     }
 }

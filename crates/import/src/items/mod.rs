@@ -147,6 +147,8 @@ pub struct ItemFile {
     unread_ids: BTreeSet<String>,
     /// The ids of the products of which the public may see no row, or whose limits are in doubt.
     restricted_ids: BTreeSet<String>,
+    /// Those of them that nothing but a doubt restricts.
+    doubtful_ids: BTreeSet<String>,
     marks: AttributeMarks,
     has_broken_end: bool,
     row_count: u64,
@@ -202,7 +204,8 @@ impl ItemFile {
         if episodes > 0 {
             notes.push(format!("{episodes} of the items take further limits from their series."));
         }
-        restricted_ids.extend(groups.list_doubtful().cloned());
+        let doubtful = groups.list_doubtful().filter(|id| restricted_ids.insert((*id).clone()));
+        let doubtful_ids = doubtful.cloned().collect();
         ids.retain(|id| !groups.has_id(id));
         if !layout.columns.has_role(Title) {
             let effect = if layout.is_partial {
@@ -217,6 +220,7 @@ impl ItemFile {
             groups,
             unread_ids: ids,
             restricted_ids,
+            doubtful_ids,
             marks,
             has_broken_end,
             row_count,
@@ -271,6 +275,11 @@ impl ItemFile {
     /// public before.
     pub fn restricted_ids(&self) -> &BTreeSet<String> {
         &self.restricted_ids
+    }
+
+    /// Returns whether nothing but a doubt restricts a product.
+    pub fn is_only_doubtful(&self, id: &str) -> bool {
+        self.doubtful_ids.contains(id)
     }
 
     /// Returns those of [`Self::restricted_ids`] that are private beyond doubt.
@@ -334,8 +343,7 @@ impl ItemFile {
         Ok(ReadSummary { notes, doubt, ..summary })
     }
 
-    /// Returns the question that keeps a record from being an item, if there is one.
-    pub fn find_doubt(&self, id: &str) -> Option<&String> {
+    fn find_doubt(&self, id: &str) -> Option<&String> {
         self.groups.find_group(id)?.limits.doubt.as_ref()
     }
 
