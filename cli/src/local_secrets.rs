@@ -17,12 +17,12 @@ fn name_variable(position: usize) -> String {
     format!("BAILIWICK_ARGUMENT_{position}")
 }
 
-/// Returns whether an argument is a token, an invitation, or a URL that may have a password or a signature.
+/// Returns whether an argument is a token, an invitation, or a URL with more than a host, such as that of a feed.
 fn is_secret(before: &str, word: &str) -> bool {
     (before == "--token" && word != "-")
         || word.starts_with("--token=")
         || word.contains(invitation::PREFIX)
-        || (word.contains("://") && word.contains(['@', '?']))
+        || word.split_once("://").is_some_and(|(_, rest)| rest.contains(['@', '/', '?']))
 }
 
 /// Returns the process's arguments, with the hidden ones.
@@ -71,6 +71,7 @@ mod tests {
             ("--invitation", "bailiwick-invitation-abc", true),
             ("items", "https://ann:pw@shop.example/feed.xml", true),
             ("items", "https://shop.example/feed.xml?signature=1", true),
+            ("items", "https://shop.example/feed/0f3a.xml", true),
             ("--router", "https://edge.example", false),
             ("--token-file", "eu.key", false),
         ] {

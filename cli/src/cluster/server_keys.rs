@@ -164,7 +164,7 @@ async fn revoke_key(access: &AccessArgs, name: &NodeName) -> Result<(), Operatio
 }
 
 impl OperatorSession {
-    /// Makes a key, and revokes an earlier one of its name, whose users it keeps. Returns the secret.
+    /// Makes a key, and revokes an earlier one of its name. Returns the secret.
     pub(super) async fn replace_server_key(
         &self,
         name: NodeName,

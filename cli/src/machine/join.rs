@@ -314,7 +314,7 @@ impl Joiner<'_> {
             {
                 bailiwick_node::backup::check_empty(data)?;
             }
-            durable::create_dir(data).map_err(FileError::io("create", data))?;
+            durable::create_private_dir(data).map_err(FileError::io("create", data))?;
             tempfile::tempfile_in(data).map_err(FileError::io("write into", data))?;
             let [own, _] = advertised_addresses(&self.layout.host, self.invitation.port)?;
             if let Some(problem) = find_name_problem(&own).await {

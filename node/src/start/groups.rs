@@ -236,7 +236,7 @@ impl StartContext<'_> {
         let log_reserve = self.environment.log_reserve.clone();
         let machine = Arc::clone(&self.machine);
         let opened = offload.call(move || {
-            durable::create_dir(&path).map_err(StoreError::io("create", &path))?;
+            durable::create_private_dir(&path).map_err(StoreError::io("create", &path))?;
             let dir = DataDir::open(&path, &cluster, &name)?;
             let log = WriteAheadLog::open(device, &dir.log_path(), dir.id(), log_options)?;
             let cache_bytes = cache.unwrap_or(StoreOptions::default().cache_bytes);

@@ -20,7 +20,7 @@ impl StateLock {
     /// [`DevError::StateInUse`] if another process has the lock.
     pub(super) fn acquire(layout: &StateLayout) -> Result<Self, DevError> {
         let root = layout.root();
-        durable::create_dir(root).map_err(DevError::io_error("create", root))?;
+        durable::create_private_dir(root).map_err(DevError::io_error("create", root))?;
         let folder = File::open(root).map_err(DevError::io_error("open", root))?;
         let holder = root.join("lock.pid");
         // Some file systems have no locks. There the state can be used without one.
