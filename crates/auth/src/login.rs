@@ -104,7 +104,7 @@ impl LoginClient {
         let mut parameters = self.settings.parameters.clone();
         if follows_logout {
             let prompt = parameters.entry("prompt".to_owned()).or_default();
-            *prompt = format!("{prompt} login").trim_start().to_owned();
+            *prompt = format!("{} login", prompt.replace("none", "")).trim_start().to_owned();
         }
         url.query_pairs_mut().extend_pairs(parameters).extend_pairs([
             ("response_type", "code"),

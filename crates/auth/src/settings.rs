@@ -147,14 +147,15 @@ impl TokenSettings {
     ) -> Result<(), String> {
         let first = self.first_issuer.as_ref().and_then(|name| self.issuers.get_key_value(name));
         if key.users_of.is_empty() {
-            // `serve` can't start without its own key, which imports too.
-            if stores_users(key)
-                && !key.scopes.iter().any(|scope| scope == TokenScope::PolicyRead.as_str())
-                && let Some(advice) = self.find_users_advice(existing)
-            {
-                return Err(advice);
-            }
-            let issuer = first.map(|(name, rules)| rules.users_of.as_ref().unwrap_or(name));
+            let advice = stores_users(key).then(|| self.find_users_advice(existing)).flatten();
+            let issuer = match advice {
+                // `serve` can't start without its key for staff and imports. That one stays with the older keys.
+                Some(_) if key.scopes.iter().any(|it| it == TokenScope::PolicyRead.as_str()) => {
+                    None
+                }
+                Some(advice) => return Err(advice),
+                None => first.map(|(name, rules)| rules.users_of.as_ref().unwrap_or(name)),
+            };
             issuer.map_or(OWN_ISSUER, Issuer::as_str).clone_into(&mut key.users_of);
         }
         let named = (!key.service.is_empty()).then(|| key.service.parse::<Service>());

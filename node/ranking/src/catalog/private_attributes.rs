@@ -69,8 +69,9 @@ pub(super) fn change_private_attributes(
     for names in [&mut list.names, &mut list.imported, &mut list.listed_before] {
         names.retain(|name| is_undone || !has_attribute_name(&change.remove, name));
     }
-    let by_staff = |name: &&String| list.names.contains(name) && !list.imported.contains(name);
-    let listed: Vec<_> = change.add.iter().filter(by_staff).cloned().collect();
+    let by_staff = list.names.iter().filter(|name| !list.imported.contains(name));
+    let listed: Vec<_> =
+        by_staff.filter(|name| has_attribute_name(&change.add, name)).cloned().collect();
     add_names(&mut list.listed_before, &listed);
     add_names(&mut list.names, &change.add);
     add_names(&mut list.imported, &change.add);

@@ -42,8 +42,7 @@ impl UserService {
             }
             let staff = call.staff.require_token()?;
             if self.list_issuers(staff, &call.query, self.context.domain()).len() > 1 {
-                let message =
-                    "no issuer has this id yet, so name the one at which the person will log in";
+                let message = "no issuer has this id yet, so name the one at which the person will log in, and ask again";
                 return Err(Failure::invalid_field("issuer", message));
             }
             let case = self.describe_case(&call, &user, kind, false);
