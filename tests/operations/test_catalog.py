@@ -1,4 +1,4 @@
-"""A large catalog answers rightly and loses nothing after kills, with damaged files, and with odd data."""
+"""A large catalog answers rightly and loses nothing after kills, damaged files and odd data."""
 
 import json
 import random

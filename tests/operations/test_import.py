@@ -101,7 +101,8 @@ class Publication(ServeStory):
 
     def test_neither_a_blank_date_nor_another_source_publishes_a_product(self):
         self.open_with_feed()
-        self.import_items("id,title,status,release date\ncap,Cap,public,2999-01-01\ntee,Tee,draft,\n")
+        products = "id,title,status,release date\ncap,Cap,public,2999-01-01\ntee,Tee,draft,\n"
+        self.import_items(products)
         self.import_items("id,title,status\npot,Pot,public\nvip,Deal,private\n")
         feed = "id,title,release date\ncap,Cap,\nvip,Deal,\npot,Pot,2020-01-01\n"
         for flags in ([], ["--replace"], ["--hide-missing"]):
