@@ -204,8 +204,9 @@ impl ItemFile {
         if episodes > 0 {
             notes.push(format!("{episodes} of the items take further limits from their series."));
         }
-        let doubtful = groups.list_doubtful().filter(|id| restricted_ids.insert((*id).clone()));
-        let doubtful_ids = doubtful.cloned().collect();
+        let doubtful_ids: BTreeSet<_> =
+            groups.list_doubtful().filter(|id| !restricted_ids.contains(*id)).cloned().collect();
+        restricted_ids.extend(doubtful_ids.iter().cloned());
         ids.retain(|id| !groups.has_id(id));
         if !layout.columns.has_role(Title) {
             let effect = if layout.is_partial {
