@@ -9,7 +9,6 @@ use bailiwick_core::ids::UnixMillis;
 use bailiwick_ledger::SigningKey;
 use bailiwick_proto::edge::operation::Action;
 use bailiwick_proto::v1::ServerKey;
-use bailiwick_raft::types::LogVersion;
 use bailiwick_testnode::APP;
 use tokio::time::Instant;
 
@@ -31,7 +30,6 @@ pub struct SimShopHost {
     operated_nodes: Vec<SocketAddr>,
     trace: SimTrace,
     began: Instant,
-    notes_moves: bool,
 }
 
 impl SimShopHost {
@@ -47,10 +45,6 @@ impl SimShopHost {
                 .collect(),
             trace: cluster.trace.clone(),
             began: cluster.began,
-            notes_moves: cluster
-                .nodes
-                .values()
-                .all(|it| it.log_version() >= LogVersion::ANSWER_TIMES),
         }
     }
 
@@ -67,10 +61,6 @@ impl SimShopHost {
 
 impl ShopHost for SimShopHost {
     const TAKES_VECTORS: bool = false;
-
-    fn notes_moves(&self) -> bool {
-        self.notes_moves
-    }
 
     async fn send(&self, edge: &str, request: http::Request<String>) -> SimResponse {
         let line = format!("shop@{edge} {} {}", request.method(), request.uri());

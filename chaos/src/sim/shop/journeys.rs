@@ -90,7 +90,7 @@ impl<H: ShopHost> Shop<H> {
 
         let file = json!([{"person": name, "home": TEXAS.place, "consent": "withdrawn"}]);
         let report = self.demand(&self.staff(TEXAS), Route::ImportEvents, "", file).await?;
-        if self.host.notes_moves() && list_at(&report, "/unstored_refusals").is_empty() {
+        if list_at(&report, "/unstored_refusals").is_empty() {
             self.note_write(name, AcknowledgedWrite::MovedRefusal { home: GERMANY });
         }
         Some(())

@@ -55,10 +55,6 @@ const HOMES: [UserHome; 3] = [GERMANY, TEXAS, UserHome { place: "IN", domain: "i
 pub trait ShopHost {
     /// True if items may have vectors. The index merges them on another thread, which a simulation can't repeat.
     const TAKES_VECTORS: bool;
-    /// Returns whether a domain always stores that a user has left. The logs of releases 0.1 and 0.2 can't.
-    fn notes_moves(&self) -> bool {
-        true
-    }
     /// Sends a request to a domain's router.
     async fn send(&self, edge: &str, request: http::Request<String>) -> SimResponse;
     /// Mints the token of an adult.
