@@ -33,6 +33,8 @@ pub(super) enum AcknowledgedWrite {
     Sku { item: String },
     /// The id is sensitive, although its item may be deleted.
     SensitiveMark,
+    /// The attribute is private, and a feed can't publish it.
+    ListedAttribute,
     /// The user has withdrawn their consent in the file of a former home.
     MovedRefusal { home: UserHome },
     /// The row is defined, in every domain.
@@ -91,6 +93,16 @@ impl<H: ShopHost> Shop<H> {
         if list_at(&item, "/sensitive").is_empty() { Err(format!("it is {item}")) } else { Ok(()) }
     }
 
+    /// Asks to publish an attribute as a feed. Only a name that staff have listed is refused.
+    async fn look_for_attribute(&self, name: &str) -> Result<(), String> {
+        let bearer = self.host.mint_token("feed", GERMANY.place, "catalog:write");
+        let feed = ShopCaller { edge: GERMANY.domain, bearer, named_user: None };
+        match self.call(&feed, Route::ChangeAttributes, "", &json!({"publish": [name]})).await {
+            Some(answer) if answer.summarize().contains("items:write") => Ok(()),
+            answer => Err(format!("a feed gets {:?}", answer.map(|it| it.summarize()))),
+        }
+    }
+
     /// A former home delivers a refusal in the background.
     async fn wait_for_refusal(&self, name: &str, home: UserHome) -> Result<(), String> {
         let user = self.user(name, home);
@@ -115,6 +127,7 @@ impl<H: ShopHost> Shop<H> {
                 Ok(())
             }
             AcknowledgedWrite::SensitiveMark => self.look_for_mark(name).await,
+            AcknowledgedWrite::ListedAttribute => self.look_for_attribute(name).await,
             AcknowledgedWrite::MovedRefusal { home } => self.wait_for_refusal(name, *home).await,
             AcknowledgedWrite::NamedRow => {
                 for home in HOMES {

@@ -10,6 +10,8 @@ use super::calls::ShopCaller;
 use super::{Shop, ShopHost, pick_home, pick_name};
 
 const DIMENSIONS: usize = 4;
+/// Each of these rounds leaves a name in the list of private attributes, whose length is limited.
+const LISTED_ATTRIBUTE_ROUNDS: u64 = 5;
 
 fn draw_item(takes_vectors: bool, dice: &mut ChaCha8Rng) -> Value {
     let mut skus: Vec<_> = (0..dice.random_range(0..3)).map(|_| pick_name(dice)).collect();
@@ -56,6 +58,9 @@ impl<H: ShopHost> Shop<H> {
         let other = self.staff(pick_home(dice));
         if self.offer(&other, Route::ChangeAttributes, "", names).await.is_some() {
             self.delete_sensitive_item(&other, round).await;
+            if round <= LISTED_ATTRIBUTE_ROUNDS {
+                self.import_listed_attribute(&other, &format!("margin-{round}")).await;
+            }
             if round == 1 {
                 self.stock_large_item(&other).await;
             }
@@ -64,6 +69,13 @@ impl<H: ShopHost> Shop<H> {
         self.demand(&staff, Route::ResizeVectors, "", json!({"dimensions": dimensions})).await?;
         self.offer(&staff, Route::DeleteItem, pick_name(dice), Value::Null).await;
         self.offer(&staff, Route::DeleteRow, pick_name(dice), Value::Null).await;
+        Some(())
+    }
+
+    /// Lets an import bring an attribute that staff have listed. The next round's list lacks its name.
+    async fn import_listed_attribute(&self, staff: &ShopCaller, name: &str) -> Option<()> {
+        self.offer(staff, Route::ChangeAttributes, "", json!({"private_if_new": [name]})).await?;
+        self.note_write(name, AcknowledgedWrite::ListedAttribute);
         Some(())
     }
 

@@ -80,7 +80,15 @@ impl<H: ShopHost> Shop<H> {
 
     /// Moves a user, whose former home then imports a withdrawal.
     async fn refuse_after_move(&self, name: &str) -> Option<()> {
-        self.grant_consent(&[&self.user(name, TEXAS)]).await?;
+        let resident = self.user(name, TEXAS);
+        self.grant_consent(&[&resident]).await?;
+        // The logs of releases 0.1 and 0.2 can't store a move. They take no undo either, so this waits for their upgrade.
+        let undo = json!({"events": [{"id": "undo", "item": name, "kind": "undo", "of": "like"}]});
+        let answer = self.demand(&resident, Route::RecordEvents, "", undo).await?;
+        if text_at(&answer, "/stored").starts_with("buffer@") {
+            return None;
+        }
+
         let arrival = self.user(name, GERMANY);
         let moved =
             self.demand(&arrival, Route::MoveHome, "", json!({"from": TEXAS.place})).await?;
@@ -103,7 +111,7 @@ impl<H: ShopHost> Shop<H> {
         let undone = format!("undone-{round}");
         let row = |person: &str, item: &str, consent: &str| {
             json!({
-                "person": person, "home": home.place, "age_band": "18+", "consent": consent,
+                "person": person, "home": home.place, "age_band": "18+", "consent": consent, "toggle": "unset",
                 "id": item, "item": item, "kind": "purchase", "order": round.to_string(),
             })
         };
