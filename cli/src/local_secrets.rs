@@ -32,7 +32,7 @@ pub(crate) fn read_arguments() -> impl Iterator<Item = OsString> {
     })
 }
 
-/// If an argument is secret, starts this process anew with that one in its environment.
+/// If an argument is secret, restarts this process with that one in its environment.
 pub(crate) fn hide_arguments() {
     let words: Vec<_> = env::args_os().collect();
     let (Some(name), Ok(program)) = (words.first(), env::current_exe()) else { return };

@@ -22,7 +22,7 @@ pub(super) const DRAFT_DATE: &str = "9999-01-01T00:00:00Z";
 const PRIVATE_DATE: &str = "9999-01-02T00:00:00Z";
 
 /// The reason why visitors don't see a stored item.
-enum Unpublished {
+enum UnpublishedState {
     /// A draft of the file's own source. A full export ends it too.
     OwnDraft,
     /// A private record, or another source's draft, with its next date. Only a status ends it.
@@ -35,7 +35,7 @@ enum Unpublished {
 #[derive(Default)]
 pub(super) struct DraftItems {
     in_file: BTreeSet<String>,
-    in_catalog: BTreeMap<String, Unpublished>,
+    in_catalog: BTreeMap<String, UnpublishedState>,
     /// Whether any row has a status, or changes a time of publication.
     has_publication: bool,
     /// The number of items that were on offer, and that the file keeps private.
@@ -101,14 +101,14 @@ impl DraftItems {
         // The new id of a renamed item starts as a draft without a title or a source.
         let is_own = is_covered(item, flags) || item.title.is_empty();
         let reason = match date {
-            DRAFT_DATE if is_own => Unpublished::OwnDraft,
+            DRAFT_DATE if is_own => UnpublishedState::OwnDraft,
             DRAFT_DATE if flags.source.is_none() && !flags.replace => {
-                Unpublished::OtherDraft(DRAFT_DATE)
+                UnpublishedState::OtherDraft(DRAFT_DATE)
             }
             // A file that takes over another source's draft must not end it the next time.
-            DRAFT_DATE | PRIVATE_DATE => Unpublished::OtherDraft(PRIVATE_DATE),
+            DRAFT_DATE | PRIVATE_DATE => UnpublishedState::OtherDraft(PRIVATE_DATE),
             _ if self.in_file.contains(&item.item) => return Some(build_draft_patch(DRAFT_DATE)),
-            _ if is_ahead => Unpublished::Launch(date.to_owned()),
+            _ if is_ahead => UnpublishedState::Launch(date.to_owned()),
             _ => return None,
         };
         self.in_catalog.insert(item.item.clone(), reason);
@@ -130,11 +130,11 @@ impl DraftItems {
 
         let own_date = row.published_at.clone();
         Some(match self.in_catalog.get(&row.item)? {
-            Unpublished::Launch(date) => own_date.unwrap_or_else(|| date.clone()),
+            UnpublishedState::Launch(date) => own_date.unwrap_or_else(|| date.clone()),
             _ if row.is_published.is_some() => own_date.unwrap_or_default(),
-            Unpublished::OwnDraft if flags.hide_missing => own_date.unwrap_or_default(),
-            Unpublished::OwnDraft => DRAFT_DATE.to_owned(),
-            Unpublished::OtherDraft(date) => (*date).to_owned(),
+            UnpublishedState::OwnDraft if flags.hide_missing => own_date.unwrap_or_default(),
+            UnpublishedState::OwnDraft => DRAFT_DATE.to_owned(),
+            UnpublishedState::OtherDraft(date) => (*date).to_owned(),
         })
     }
 }

@@ -339,23 +339,33 @@ fn find_call_end(events: &[NumberedEvent], rows_max: usize) -> usize {
     last.map_or(rows_max, |last| last + 1)
 }
 
+/// The columns of a file, and the switches that one of its rows turns off.
+struct FileSwitches<'a> {
+    roles: &'a [ColumnRole],
+    switched_off: &'a [ColumnRole],
+}
+
+impl FileSwitches<'_> {
+    fn to_answer(&self, role: ColumnRole, refusal: &str) -> Option<String> {
+        let word = if self.switched_off.contains(&role) { refusal } else { "unset" };
+        self.roles.contains(&role).then(|| word.to_owned())
+    }
+}
+
 /// A column that refuses nothing is sent as an open question. So the node can tell when the file changes to a refusal.
 fn row_to_message(row: EventRow, roles: &[ColumnRole]) -> v1::ImportedEvent {
     let EventRow { person, home, id, item, value, at, order, price, quantity, .. } = row;
     let age_band = row.age_band.map(str::to_owned);
     let open_consent = roles.contains(&ColumnRole::Consent).then_some("none");
     let consent = row.consent.or(open_consent).map(str::to_owned);
-    let answer = |role, refusal: &str| {
-        let word = if row.switched_off.contains(&role) { refusal } else { "unset" };
-        roles.contains(&role).then(|| word.to_owned())
-    };
+    let switches = FileSwitches { roles, switched_off: &row.switched_off };
     let purposes = v1::PurposeSwitches {
-        advertising: answer(ColumnRole::Advertising, "off"),
-        notification: answer(ColumnRole::Notification, "off"),
+        advertising: switches.to_answer(ColumnRole::Advertising, "off"),
+        notification: switches.to_answer(ColumnRole::Notification, "off"),
     };
     let event = v1::ImportedEvent {
-        toggle: answer(ColumnRole::Toggle, "off"),
-        sensitive: answer(ColumnRole::SensitiveConsent, "no"),
+        toggle: switches.to_answer(ColumnRole::Toggle, "off"),
+        sensitive: switches.to_answer(ColumnRole::SensitiveConsent, "no"),
         purposes: (purposes != v1::PurposeSwitches::default()).then_some(purposes),
         former: row.former.map(|former| v1::FormerIdentity {
             ids: former.ids,

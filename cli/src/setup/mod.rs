@@ -30,7 +30,7 @@ pub(crate) fn print_line(text: impl std::fmt::Display) {
     let _ = writeln!(std::io::stdout(), "{text}");
 }
 
-/// Prints a key, an invitation or a link that logs somebody in.
+/// Prints a key, an invitation or a login link.
 pub(crate) fn print_secret(text: impl std::fmt::Display) {
     crate::local_secrets::close_output();
     print_line(text);

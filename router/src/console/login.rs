@@ -87,7 +87,7 @@ pub(super) async fn log_out(
     headers: HeaderMap,
 ) -> impl IntoResponse {
     console.end_session(&headers);
-    // Whoever sits at this browser next must get in neither by its enrollment nor by the provider's session.
+    // The next person at this browser must get in neither by its enrollment nor by the provider's session.
     let cookies = [
         console.config.format_cookie(SESSION_COOKIE, "", Duration::ZERO),
         console.config.format_cookie(ENROLLMENT_COOKIE, "", Duration::ZERO),

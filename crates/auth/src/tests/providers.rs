@@ -156,6 +156,14 @@ fn a_provider_that_comes_after_a_backend_s_key_must_say_whose_users_it_names() {
     for scopes in ["catalog:write", "events policy:read"] {
         assert_eq!(rotate(None, scopes).unwrap(), "https://login.example");
     }
+
+    // The key of `serve` itself is not refused, and stays with the older key's users.
+    let raw = serde_json::from_value(json!({"issuer": "https://login.example"})).unwrap();
+    let settings = crate::TokenSettings::try_from(&raw).unwrap();
+    let older = ServerKey { users_of: "bailiwick".into(), ..create_key("events") };
+    let mut operator = create_key("import policy:read");
+    settings.complete_server_key(&mut operator, [&older]).unwrap();
+    assert_eq!(operator.users_of, "bailiwick");
 }
 
 /// Makes a key under the default settings, and returns its kind of service under the later `section`.

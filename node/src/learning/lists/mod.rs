@@ -88,7 +88,7 @@ struct BuildTerms {
 /// The state of all that a build reads.
 #[derive(PartialEq)]
 struct SourcePositions {
-    /// The log indexes of the users groups.
+    /// The log index of each user shard.
     users: BTreeMap<String, u64>,
     /// No list depends on price or stock, so their changes don't count.
     catalog_changes: usize,

@@ -9,7 +9,7 @@ use super::access::UserAccess;
 use crate::service::caller::VerifiedCaller;
 
 impl UserAccess {
-    /// Fails if the caller's id has such a second user, so that nobody takes a request for complete that has missed them.
+    /// Fails if the caller's id has such a second user, so that a request that has missed them reports no success.
     pub(in crate::service) async fn check_namesake(
         &self,
         caller: &VerifiedCaller,
