@@ -54,7 +54,13 @@ impl ShopHost for RealHost {
     }
 
     fn mint_token(&self, subject: &str, home: &str, scopes: &str) -> String {
-        self.0.mint_token(&TokenArgs { scope: scopes.into(), ..self.0.token_args(subject, home) })
+        // A real cluster merges only marked guests.
+        let guest = subject.contains("guest-");
+        self.0.mint_token(&TokenArgs {
+            scope: scopes.into(),
+            guest,
+            ..self.0.token_args(subject, home)
+        })
     }
 
     async fn create_key(&self, name: &str) -> Option<String> {
